@@ -60,8 +60,8 @@ impl Drop for Browser {
     fn drop(&mut self) {
         let _ = kill_process_group(Pid::from_child(&self.driver), Signal::KILL);
         let _ = self.driver.wait();
-        // Retry the removal. We can only wait for the driver to exit, so browser processes may
-        // still be creating files.
+        // Remove the browser's home directory, with retries. Only the driver's exit can be awaited,
+        // so its child processes may still be creating files in the directory.
         let home = self.home.path();
         let _ = poll(TEST_TIMEOUT, || {
             fs::remove_dir_all(home).is_ok() || !home.exists()
@@ -191,7 +191,8 @@ impl Browser {
         let wanted = wanted.into();
         let script = json!({ "script": format!("return {expression}"), "args": [] });
         eventually_async(&format!("{expression} is {wanted}"), async || {
-            // Scripts can fail while a page loads.
+            // Retry on script errors too, because a script can fail while the page is still
+            // loading.
             match self
                 .request(Method::POST, "/execute/sync", script.clone())
                 .await

@@ -42,8 +42,8 @@ pub struct ConsentOracle {
     in_use: BTreeSet<InstanceId>,
     /// Resources whose stateful object was reported missing, and has not been recreated yet.
     recreating: BTreeSet<ResourceId>,
-    /// Obsolete instances that may be deleted. At some point after the instance became obsolete,
-    /// its deletion either had consent or needed none.
+    /// Instances that are no longer needed and are cleared for deletion. An instance is added once
+    /// its deletion has consent or needs no consent, and stays cleared even if that changes later.
     released: BTreeSet<InstanceId>,
 }
 
@@ -108,8 +108,9 @@ impl ConsentOracle {
         let was_stateful = old.is_none_or(|old| is_stateful(entry.before, old, world));
         let is_current = row.role == Role::Current;
         let was_current = old.is_some_and(|it| it.role == Role::Current);
-        // If the provider falsely reported the object as missing, a failed attempt to recreate the
-        // object may have found the original. Destroying that instance also needs consent.
+        // An object that was reported missing may in fact still exist, and a failed attempt to
+        // recreate it may have found the original. The new instance then refers to the original
+        // object, so destroying it needs consent too.
         let is_suspect = was_current && row.seen_present && self.recreating.contains(&row.resource);
         let needs_consent = (self.in_use.contains(&id) || is_suspect)
             && was_stateful
@@ -162,7 +163,9 @@ fn is_stateful(model: &ReferenceModel, row: &InstanceRow, world: &World) -> bool
     model.policy(row.resource).stateful.unwrap_or(by_type)
 }
 
-/// Returns whether the entry removes an instance whose object is still wanted.
+/// Returns whether the log entry shows that an object has vanished: the entry removes a current
+/// instance whose object once existed, although the resource is still declared and no delete had
+/// begun.
 fn is_lost(entry: &Entry, id: InstanceId) -> bool {
     let old = entry.before.instances[&id];
     !entry.after.instances.contains_key(&id)
@@ -174,8 +177,8 @@ fn is_lost(entry: &Entry, id: InstanceId) -> bool {
         && entry.after.is_desired(old.resource)
 }
 
-/// Updates the ledger if the entry reveals that the instance has drifted or lost its object, or if
-/// the entry renames the instance's resource.
+/// Updates the stack's consent record (`ledger`) if the log entry shows that the instance's object
+/// has drifted or vanished, or that its resource was renamed.
 fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     let (old, new) = (entry.before.instances[&id], entry.after.instances.get(&id));
     if old.role != Role::Current {
@@ -194,8 +197,8 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     if is_lost(entry, id) || (is_observed && is_repaired) {
         ledger.record_drift(name);
     }
-    // Drift also disturbs a resource in two other cases: the repair of previously reported drift
-    // starts now, or the instance needs a probe, which may reveal drift.
+    // The resource's actions may also legitimately wait for approval in two other cases: the repair
+    // of earlier drift starts now, or the object's state is unknown and a probe may reveal drift.
     let is_unknown = new.is_some_and(|it| it.observed == ObservedState::Unknown && it.seen_present);
     if (old.drift.is_some() && is_repaired) || is_unknown {
         ledger.disturbed.insert(name.clone());

@@ -136,7 +136,7 @@ impl Engine {
         }
     }
 
-    /// Advances an assignment by one stage. `reference` is a view of the engine's replica.
+    /// Runs the next stage of the action on `instance`. `reference` models the engine's replica.
     pub fn step(
         &mut self,
         instance: InstanceId,
@@ -226,8 +226,8 @@ impl Engine {
         }
     }
 
-    /// Checks the dependencies of an action in a chunk, whether they are earlier in the chunk or
-    /// outside it. Returns `None` if the action may start.
+    /// Returns why an action in a chunk (an ordered batch) cannot start, or `None` if it can.
+    /// Checks the action's prerequisites both inside and outside the chunk.
     fn check_chunk_dependencies(
         &self,
         instance: InstanceId,
@@ -366,8 +366,9 @@ impl Engine {
         Some((call, inputs, content.filter(|_| knows_target)))
     }
 
-    /// Resolves an attribute reference, preferring a result that this engine has just produced over
-    /// the value in the rows.
+    /// Returns the value of `attribute` of the resource called `name`, in the same stack as
+    /// `resource`. A result that this engine has just produced takes precedence over the value
+    /// stored in `rows`.
     pub fn resolve_reference(
         &self,
         reference: &ReferenceModel,
@@ -515,8 +516,8 @@ impl EngineEnv<'_> {
     }
 }
 
-/// Returns the last segment of the call's idempotency key, which is the same for all attempts at
-/// one change.
+/// Identifies the change that `call` attempts. Returns the last segment of the idempotency key,
+/// which all retries of that change share.
 fn effect_of(call: &Call) -> Option<&str> {
     call.key.rsplit('/').next()
 }

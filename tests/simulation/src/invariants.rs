@@ -15,7 +15,8 @@ use crate::reference::{Obstacle, ReferenceModel, Rows, has_pending_changes};
 /// An invariant violation.
 #[derive(Clone, Debug)]
 pub struct Violation {
-    /// The name of the invariant. A shrunk history must violate the same invariant as the original.
+    /// The name of the violated invariant. When the harness removes steps to minimize a failing
+    /// run, it uses this name to check that the run still fails in the same way.
     pub invariant: &'static str,
     /// Details of the violation.
     pub message: String,
@@ -139,8 +140,9 @@ fn check_references(rows: &Rows, model: &ReferenceModel) -> Result<(), Violation
             | RowKey::Retry(RetrySubject::Instance(id)) => model.instances.contains_key(id),
             RowKey::Retry(RetrySubject::Resource(id)) => model.resources.contains_key(id),
             RowKey::Revision(stack, _) => model.stacks.contains_key(stack),
-            // An undo record may outlive its revision, because the records of expired revisions are
-            // removed gradually. Revisions expire oldest first, so no older revision may remain.
+            // An undo row (rollback data) normally belongs to a stored revision. The row may also
+            // be left over from an expired revision, because cleanup is gradual. In that case all
+            // older revisions must be gone too, since revisions expire oldest first.
             RowKey::Undo(stack, revision, _) => {
                 let kept =
                     RowKey::Revision(*stack, Revision(0))..RowKey::Revision(*stack, *revision);
@@ -205,8 +207,9 @@ fn check_unique_physical_ids(model: &ReferenceModel) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that a resource that is no longer desired has no `predecessor`. The field only serves as
-/// a fallback in case the desired definition fails.
+/// Checks that `predecessor` is unset on resources that are no longer declared. The field holds an
+/// earlier definition to fall back to if the declared definition fails, so such resources have no
+/// use for it.
 fn check_predecessors(model: &ReferenceModel) -> Result<(), Violation> {
     for (id, row) in &model.resources {
         if row.predecessor.is_some() && !model.is_desired(*id) {

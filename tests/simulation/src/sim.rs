@@ -162,7 +162,7 @@ impl Sim {
         ReferenceModel::new(&self.rows, self.now_ms)
     }
 
-    /// Returns the blueprint generator for this history.
+    /// Returns a generator of random stack declarations (blueprints), set up from `config`.
     pub fn blueprint_generator<'a>(&self, config: &'a Config) -> BlueprintGenerator<'a> {
         BlueprintGenerator {
             kinds: &config.kinds,
@@ -393,8 +393,9 @@ impl Sim {
                     ..
                 }
             );
-            // Allow the object to be deleted before its dependents. Once the deletion has begun,
-            // the dependents are detached, so keep allowing it even if the desired state changes.
+            // In a delete-before-create replacement, the object may be deleted while it has
+            // dependents. Keep that exemption once the delete has begun, even if the desired state
+            // changes, because the dependents are already detached.
             if first || after.deletes_before_create(*id) {
                 self.world.early_delete_allowed.insert(id.0);
             } else if row.assignment.is_none() && !row.delete_begun {
@@ -423,8 +424,8 @@ impl Sim {
         }
     }
 
-    /// Returns whether any staged change applied by this entry set the deletion policy of `name` to
-    /// `retain`.
+    /// Returns whether the last log entry applied a part of a multi-entry change that sets the
+    /// deletion policy of resource `name` to `retain`.
     fn retained_by_staged_change(&self, old: &Rows, name: &str) -> bool {
         self.applied_staged_items(old, name).any(|staged| {
             let desired = staged.desired.as_ref();
@@ -433,7 +434,8 @@ impl Sim {
         })
     }
 
-    /// Returns the staged items for `name` that this entry applied.
+    /// Returns the rows of multi-entry (staged) changes that concern resource `name` and that the
+    /// last log entry applied. `old` holds the rows from before that entry.
     fn applied_staged_items<'o>(
         &'o self,
         old: &'o Rows,
@@ -457,7 +459,8 @@ impl Sim {
         items.filter(move |item| *item.name == *name)
     }
 
-    /// Reloads the twin state machine from the rows.
+    /// Rebuilds `twin`, the second state machine, from the persisted rows as a restart would.
+    /// Checks the result against the reference model.
     pub fn reload_twin(&mut self) -> Result<(), Violation> {
         self.coverage.record("the state is reloaded from rows");
         self.trace(|| "(twin reloaded from the rows)".into());

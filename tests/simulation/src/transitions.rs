@@ -80,7 +80,8 @@ fn check_rejection_writes(applied: &Applied) -> Result<(), Violation> {
         return Ok(());
     }
     for change in &applied.rows {
-        // Rejecting a staged change discards its stored parts, so those rows may change.
+        // A rejected command may only store its outcome, with one exception: rejecting a
+        // multi-entry change also deletes the parts that were already stored.
         let of_stage = matches!(
             change.key,
             RowKey::Stage(_) | RowKey::Staged(..) | RowKey::Definition(_) | RowKey::Blob(_)
@@ -266,15 +267,17 @@ fn check_absence_has_evidence(
     }
     let seen = match &command.kind {
         CommandKind::Report { items } => items.iter().any(|item| {
-            // A report about another instance can be evidence too. If the report contains the same
-            // physical id, it can prove that this instance does not own the object.
+            // Accept a provider result for this instance. If the instance was removed, also accept
+            // a result for another instance: reporting the same physical id can prove that the
+            // other instance owns the object.
             item.instance == id && is_observation(&item.result)
                 || new.is_none() && old.physical_id.is_some() && may_carry_physical_id(&item.result)
         }),
         CommandKind::Resolve { .. }
         | CommandKind::Import { .. }
         | CommandKind::ForgetHost { .. } => true,
-        // `Advance` continues an unfinished `ForgetHost`.
+        // An operator's `ForgetHost` can take several log entries. The `Advance` entries that
+        // finish the work count as part of the operator's decision.
         CommandKind::Advance => old
             .host
             .as_ref()
@@ -292,8 +295,8 @@ fn check_absence_has_evidence(
     violated("unknown never becomes absent without evidence", text)
 }
 
-/// Returns whether the result reveals the object's actual state. A failure does not, because an
-/// earlier attempt may have succeeded.
+/// Returns whether the action's result shows if the object exists. A failed call proves nothing,
+/// because an earlier attempt may have taken effect.
 fn is_observation(result: &ActionResult) -> bool {
     matches!(
         result,
@@ -312,8 +315,8 @@ fn may_carry_physical_id(result: &ActionResult) -> bool {
     )
 }
 
-/// Checks that a declined update, which never started, adds no dependencies to the instance. The
-/// check does not apply if the resource has since settled.
+/// Checks that an instance gains no dependencies from an update that the engine declined to start.
+/// Skipped if the resource has settled in the meantime.
 fn check_declined_update(
     command: &Command,
     after: &ReferenceModel,
@@ -327,7 +330,8 @@ fn check_declined_update(
     let Some(assignment) = old.assignment.as_ref() else {
         return Ok(());
     };
-    // Only the first report with the assignment's token is applied.
+    // The entry may contain several reports for this assignment. The state machine applies only the
+    // first, so ignore the rest.
     let first = items.iter().find(|item| {
         item.instance == id
             && item.token == assignment.token
@@ -386,8 +390,9 @@ fn check_deletion_irreversible(
     )
 }
 
-/// Checks that an assignment made by this entry was valid in the preceding state. Actions in a
-/// chunk skip the readiness check, because they depend on earlier actions in the same entry.
+/// Checks that a newly assigned action was allowed in the state `before` the log entry. Actions in
+/// a chunk (an ordered batch) need not have been ready, because they wait for earlier actions in
+/// that chunk.
 fn check_assignment_admissible(
     before: &ReferenceModel,
     id: InstanceId,

@@ -20,12 +20,13 @@ use crate::reference::ReferenceModel;
 /// The namespace of all simulated stacks.
 pub const NAMESPACE: &str = "sim";
 
-/// The declaration to record if a request is accepted.
+/// The resources that a stack should declare once the state machine accepts a user's request.
 #[derive(Clone, Debug)]
 pub struct ExpectedDeclaration {
     /// The stack's name.
     pub stack: String,
-    /// The new blueprint, or `None` if the request does not change the declaration.
+    /// The stack's new blueprint (the simulation's form of a template), or `None` if the request
+    /// leaves the declared resources unchanged.
     pub blueprint: Option<Blueprint>,
 }
 
@@ -41,7 +42,7 @@ pub struct SentRequest {
 /// The users' record of their declarations and requests.
 #[derive(Clone, Debug, Default)]
 pub struct Users {
-    /// Blueprints by stack and revision.
+    /// The resources that were declared in each revision of each stack.
     pub archive: BTreeMap<(StackId, Revision), Blueprint>,
     /// Submitted requests and their outcomes.
     pub sent: Vec<SentRequest>,
@@ -128,9 +129,11 @@ impl Users {
         })
     }
 
-    /// Builds a random create or update of a stack. A quarter of the changes are staged in parts.
+    /// Builds a random request that creates or updates a stack. A quarter of the requests are split
+    /// across several log entries, as large changes are.
     ///
-    /// Returns the entries to propose, in order. The last entry determines the outcome.
+    /// Returns the entries to propose, in order. The outcome of the last entry is the outcome of
+    /// the request.
     pub fn declare(
         &mut self,
         name: &str,
@@ -211,8 +214,8 @@ impl Users {
     }
 }
 
-/// Returns the number of parts to declare in the commit. This is the highest part number plus one,
-/// with a minimum of two.
+/// Returns the part count for the log entry that commits a staged (multi-entry) change: the highest
+/// part number in `entries` plus one, but at least two.
 fn count_parts(entries: &[CommandKind]) -> u32 {
     let numbers = entries.iter().map(|entry| match entry {
         CommandKind::StagePart(part) => part.part + 1,
@@ -221,7 +224,8 @@ fn count_parts(entries: &[CommandKind]) -> u32 {
     numbers.max().unwrap_or(0).max(2)
 }
 
-/// Moves the resources and removals of `difference` into two parts, preserving their order.
+/// Takes the `set` and `remove` lists out of `difference` and splits each at a random point.
+/// Returns the two resulting parts, which can be sent as separate log entries.
 fn take_parts(difference: &mut Difference, rng: &mut SimRng) -> Vec<Difference> {
     let mut set = std::mem::take(&mut difference.set);
     let mut remove = std::mem::take(&mut difference.remove);

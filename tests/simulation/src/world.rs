@@ -49,12 +49,12 @@ pub struct ProviderCapabilities {
 pub struct ObjectProperties {
     /// A property that can be updated in place.
     pub plain: u64,
-    /// The component of `plain` that comes from the resource's own definition rather than from its
-    /// dependencies.
+    /// The value that the resource's own definition specifies. `plain` combines this value with
+    /// values from the resource's dependencies.
     pub own: u64,
     /// A property that is fixed at creation.
     pub shape: u64,
-    /// The physical id, for types whose ids are names.
+    /// The object's name, for types that use the name as the physical id.
     pub name: Option<String>,
 }
 
@@ -150,7 +150,8 @@ pub struct World {
     pub kinds: Vec<ProviderCapabilities>,
     /// The existing objects, by serial number.
     pub objects: BTreeMap<u64, FakeObject>,
-    /// The highest fencing token seen per instance, for providers that fence.
+    /// The highest fencing token seen for each instance. Providers that support fencing reject
+    /// calls with a lower token.
     fences: BTreeMap<u64, u64>,
     next_serial: u64,
     /// The first response to each create call, keyed by provider kind and idempotency key. Replayed
@@ -167,11 +168,11 @@ pub struct World {
     reported_ids: BTreeSet<(u64, String)>,
     /// Instances that may be deleted before their dependents, as with `delete_first`.
     pub early_delete_allowed: BTreeSet<u64>,
-    /// For each instance in `early_delete_allowed`, the dependents that must still be deleted
-    /// before that instance.
+    /// Exceptions to `early_delete_allowed`: maps an instance in that set to the dependents that
+    /// must nevertheless be deleted first.
     pub cascade_deletes: BTreeMap<u64, BTreeSet<u64>>,
-    /// The `(ownership tag, physical id)` pairs of the objects that must not be deleted. An object
-    /// stays guarded after the cluster has forgotten its instance.
+    /// Objects that no user has agreed to delete, as `(ownership tag, physical id)` pairs. Deleting
+    /// such an object is a violation, even if the cluster no longer has an instance for it.
     guarded: BTreeSet<(u64, String)>,
     /// Instances whose object a provider falsely reported as missing.
     denied: BTreeSet<u64>,
@@ -385,8 +386,8 @@ impl World {
         }
     }
 
-    /// Exempts an instance from the check that every dependency has an object. Inline types need
-    /// this, for example.
+    /// Allows the instance to have no object. Normally, creating or updating a dependent of such an
+    /// instance is a violation. Needed, for example, for types that never have an external object.
     pub fn allow_missing_object(&mut self, instance: u64) {
         self.missing_allowed.insert(instance);
     }
@@ -412,8 +413,8 @@ impl World {
         self.denied.insert(instance);
     }
 
-    /// Returns whether the cluster may have left the instance's object behind because of a false
-    /// report.
+    /// Returns whether a provider falsely reported the instance's object as missing. The cluster
+    /// may then have stopped tracking an object that still exists.
     pub fn is_denied(&self, instance: u64) -> bool {
         self.denied.contains(&instance)
     }
@@ -451,8 +452,8 @@ impl World {
         self.overrun.contains(&object.tag) && !self.reported_ids.contains(&id)
     }
 
-    /// Clears the dependencies of any objects left behind by a removed instance, so that they do
-    /// not block later deletions.
+    /// Clears the dependencies of objects that remain after the cluster has removed their instance.
+    /// Otherwise, deleting such a dependency later would count as an ordering violation.
     pub fn release(&mut self, tag: u64, instance: u64) {
         for object in self
             .objects
@@ -476,7 +477,8 @@ impl World {
     }
 }
 
-/// Returns the physical id of an instance of an inline type.
+/// Returns the physical id for an instance whose type has no external object. Such an id is
+/// computed from the instance id.
 pub fn derived_id(instance: u64) -> String {
     format!("d{instance}")
 }

@@ -23,11 +23,12 @@ const CALL_TIMEOUT: Duration = Duration::from_secs(10);
 
 const READERS_PER_MEMBER: usize = 1;
 
-/// The tasks of the auxiliary clients, which run until the cluster has converged.
+/// The clients that run alongside the main load until the cluster has converged: writers of shared
+/// stacks, readers, event watchers and a status sampler.
 pub(super) struct AuxiliaryClients {
     pub(super) records: SharedRecords,
-    /// Paces and stops the readers, the status sampler and the watchers. The writers use the main
-    /// load's pacer instead.
+    /// Limits the request rate of the readers, the status sampler and the watchers, and signals
+    /// them to stop. The writers are controlled by the `Pacer` of the main load instead.
     pub(super) pacer: Pacer,
     writers: Vec<JoinHandle<Vec<String>>>,
     readers: Vec<JoinHandle<Result<(), String>>>,

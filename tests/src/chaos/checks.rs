@@ -177,7 +177,8 @@ fn check_era(evidence: &Evidence, journal: &[Record], results: &mut CheckResults
         non_monotonic_reads(&evidence.local, &evidence.restarts),
     );
     let made = acknowledged_revisions(&evidence.operations);
-    // Include acknowledged revisions, which may have been committed while no watcher was connected.
+    // A revision also counts as committed if a client received an acknowledgement for it. Events
+    // alone are not enough, because no watcher may have been connected at the time.
     let acknowledged = made.iter().map(|item| (item.id, item.revision));
     let mut committed: BTreeSet<_> = committed.into_keys().chain(acknowledged).collect();
     committed.extend(revisions_lost_in_disaster(evidence, &committed));
@@ -390,9 +391,9 @@ fn revisions_lost_in_disaster(
         .iter()
         .partition(|read| read.returned_ns < archived_ns);
     let mut lost: Vec<_> = after.into_iter().filter_map(explained).collect();
-    // A revision that was read before archiving began must have its event in the archive. If that
-    // event is missing, the loss of the cluster is not the cause, so exempt no revision of that
-    // stack.
+    // The cluster's destruction explains only events that are newer than the archive. If a stack
+    // also lacks the event for a revision that was read before archiving began, its events went
+    // missing for another reason. Exempt none of its revisions.
     for seen in before.into_iter().filter_map(|read| read.seen.as_ref()) {
         let later = (seen.id, seen.revision)..=(seen.id, u64::MAX);
         if committed.range(later).next().is_none() {
@@ -402,12 +403,12 @@ fn revisions_lost_in_disaster(
     lost
 }
 
-/// Returns whether the watch recordings must contain the event of `write`. They must if they cover
-/// every log index at which `write` may have been committed.
+/// Returns whether the watchers should have recorded the event for `write`.
 ///
-/// `index` is only an upper bound, because the response to a retried request carries the index at
-/// the time of the retry. The lower bound is the largest index that any client had seen when
-/// `write` was sent.
+/// The exact log index of `write` is unknown, so the recordings must cover the whole possible
+/// range. The range starts after the highest index that any client had seen when `write` was sent.
+/// The range ends at `index`, taken from the response, which is too high if the request was
+/// retried.
 fn must_have_event(
     evidence: &Evidence,
     write: &ClientOperation,
@@ -472,8 +473,8 @@ fn acknowledged_without_event(
     violations
 }
 
-/// Extracts the object values that each request declares. Values that depend on the stack's
-/// previous content are left out.
+/// Returns the object values that each write request sets, skipping rejected requests. Includes
+/// only values that can be determined without knowing the stack's previous content.
 fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>) -> Vec<Change> {
     let mut changes = Vec::new();
     for operation in operations {
@@ -481,8 +482,8 @@ fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>
             continue;
         };
         let index = match outcome {
-            // Prefer the event's index, which is exact. If the client learned the outcome late, the
-            // response has a much larger index.
+            // Take the write's log index from its event (`committed`) if possible. The index in the
+            // response can be much too high if the client only looked up the outcome later.
             Outcome::Ok {
                 stack_id,
                 revision,
@@ -526,8 +527,9 @@ fn wanted(content: &super::content::Content) -> BTreeMap<String, Option<u64>> {
     values.collect()
 }
 
-/// Returns the possible changes for each rollback whose target content is unknown to the client.
-/// Such a rollback may restore any value that was ever declared for the stack.
+/// Returns the changes that rollbacks may have made when the client did not know the content of the
+/// target revision. Such a rollback is assumed to be able to restore any value that the stack ever
+/// declared.
 fn rollbacks(operations: &[ClientOperation], changes: &[Change]) -> Vec<Change> {
     let mut back = Vec::new();
     for operation in operations {

@@ -1,7 +1,8 @@
-//! Plans and applies Terraform configurations during a run.
+//! Clients that plan and apply Terraform configurations during a chaos run.
 //!
-//! These stacks have their own namespace and their own simulated cloud, because the other checkers
-//! model only templates. Each client tracks the contents that its stack may have.
+//! The main checkers understand only stacks declared by templates, so the Terraform stacks use a
+//! separate namespace and a separate simulated cloud. An apply can have an unknown outcome, so each
+//! client keeps a list of the contents that its stack could have.
 
 use std::{
     fmt::Write as _,
@@ -39,8 +40,8 @@ const STACKS: [&str; 2] = ["anywhere", PINNED];
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// Number of operations from a client's quota that each apply uses up, in runs that limit the load.
-/// An apply counts for more than an ordinary write because it computes the plan twice.
+/// How many operations of a client's quota one Terraform apply costs, in runs that have quotas. An
+/// apply is more expensive than an ordinary write because the plan is computed twice.
 const GRANTS_PER_WRITE: u32 = 3;
 
 /// How long the cloud takes to handle each call, in milliseconds. The delay gives injected faults a
@@ -164,7 +165,8 @@ impl Applier {
         let Ok(plan) = self.client.plan_configuration(&request).await else {
             return;
         };
-        // Record the content first, because the caller may drop this future.
+        // Record `content` as a possible state of the stack before sending the request. The caller
+        // may drop this future while the request is in flight.
         self.edit(|it| it.possible.push(content.clone()));
         let id = RequestId::fresh();
         let reply = self.client.apply_configuration(&id, &request, &plan).await;
@@ -173,8 +175,9 @@ impl Applier {
                 history.possible = vec![content];
                 history.acknowledged += 1;
             }
-            // An apply that was rejected as stale had no effect, so discard its content. A destroy
-            // is the exception: it may already have removed all resources when it is rejected.
+            // A stale plan is rejected without any effect, so `content` is no longer a possible
+            // state. Keep it for a destroy (empty content), which may be rejected after it has
+            // already removed all resources.
             Err(error) if is_stale(&error) && !content.is_empty() => drop(history.possible.pop()),
             Ok(_) | Err(_) => {}
         });

@@ -24,7 +24,8 @@ const REQUEST_SECONDS: u64 = 2;
 pub enum CloudProtocol {
     /// Idempotency keys and fencing tokens: each effect happens exactly once, in order.
     Fenced,
-    /// Idempotency keys only: each effect happens once.
+    /// Calls carry an idempotency key but no fencing token. A retried call takes effect only once,
+    /// but calls are not guaranteed to take effect in order.
     Keyed,
     /// Neither idempotency keys nor fencing. An effect may happen more than once, so Anneal
     /// searches for the object by its ownership tag before retrying.
@@ -234,7 +235,8 @@ fn is_found_by_name(name: &str) -> bool {
     name.ends_with(['1', '3', '5', '7', '9'])
 }
 
-/// Returns whether a new cluster can adopt the object.
+/// Returns whether a cluster that was bootstrapped after a disaster can find and adopt the object.
+/// The object must be looked up by name, and not be managed by a Terraform provider.
 pub(super) fn is_adoptable(object: &Object) -> bool {
     !is_by_provider(&object.instance) && is_found_by_name(&object.body.name)
 }
@@ -281,8 +283,9 @@ fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
     json!({
         "type": "Anneal::Http",
         "timeout": 10,
-        // Create the replacement first. Ids are unique, so both objects can coexist, whereas
-        // deleting a referenced object would be reported as an ordering violation.
+        // Create a replacement before deleting the old object. The two have different ids, so they
+        // can coexist. Deleting first could remove an object that is still referenced, which the
+        // checkers report as an ordering violation.
         "replacement_policy": "create_first",
         "properties": properties,
     })

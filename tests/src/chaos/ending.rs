@@ -51,7 +51,8 @@ impl Run {
             for client in clients {
                 client.await.map_err(|e| format!("a client failed: {e}"))?;
             }
-            // Wait for the writers before dropping the pacer, because dropping it aborts them.
+            // The writers of shared stacks also use `pacer`. Wait for them here, because dropping
+            // `pacer` would abort their requests.
             self.await_writers().await?;
         }
         Ok(())

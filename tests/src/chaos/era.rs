@@ -14,7 +14,8 @@ use super::{
 };
 use crate::checker::{RecoveryPoint, StackSummary};
 
-/// The starting point of a re-bootstrapped cluster.
+/// Describes a disaster recovery: the new cluster that was bootstrapped, and how much of the old
+/// cluster's state it recovered.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Rebootstrap {
     /// The id of the new cluster.
@@ -24,8 +25,8 @@ pub struct Rebootstrap {
     pub at_us: u64,
     /// The last log index that was recovered from the previous cluster.
     pub index: u64,
-    /// The recovered state must contain every write acknowledged up to this time, in monotonic
-    /// nanoseconds.
+    /// A cutoff time, in monotonic nanoseconds. Every write acknowledged by this time must be
+    /// present in the recovered state.
     pub whole_until_ns: u64,
     /// The recovered state cannot contain any write sent after this time, in monotonic nanoseconds.
     pub known_until_ns: u64,
@@ -41,8 +42,8 @@ impl Rebootstrap {
         }
     }
 
-    /// Reports acknowledged writes that should have been recovered but were lost because the
-    /// snapshot is too old.
+    /// Reports writes that the recovered state should contain but lacks: they were acknowledged by
+    /// `whole_until_ns`, but their log index is beyond the last recovered entry.
     pub(super) fn lost_writes(&self, operations: &[ClientOperation]) -> Vec<String> {
         let lacks = |operation: &&ClientOperation| match &operation.did {
             ClientAction::Changed {
@@ -67,12 +68,12 @@ impl Rebootstrap {
         findings.collect()
     }
 
-    /// Builds the history for checking the recovered state: the previous cluster's writes that may
-    /// have survived, followed by the first reads from the new cluster.
+    /// Builds a history that is linearizable if the recovered state is valid: the old cluster's
+    /// writes that may have been recovered, followed by the first reads from the new cluster.
     ///
-    /// A write that was acknowledged beyond the last recovered index is treated as having an
-    /// unknown outcome. It may still have survived if the request was sent twice and the response
-    /// carried the index of the retry.
+    /// A write whose response has a log index beyond the last recovered entry gets an unknown
+    /// outcome instead of being dropped. If the request was retried, the response has the index of
+    /// the retry, so the original entry may still have been recovered.
     pub(super) fn history(&self, operations: &[ClientOperation]) -> Vec<ClientOperation> {
         let known = |operation: &ClientOperation| {
             let ClientAction::Changed { outcome, .. } = &operation.did else {

@@ -33,8 +33,8 @@ const REBOOTSTRAP: &str = "rebootstrap.jsonl";
 /// The requests that permitted deletions.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsentEvidence {
-    /// Whether every deletion needs consent. A cluster that starts on the released build repairs
-    /// drift without consent.
+    /// Whether a deletion without consent is a violation. False if the cluster starts on the
+    /// previous release, which repairs drift without asking for consent.
     pub is_required: bool,
     /// The changes and approvals of all clients, including the harness.
     pub given: Vec<Consent>,
@@ -51,8 +51,8 @@ pub struct Evidence {
     pub samples: Vec<Sample>,
     /// Events received by watchers, and the event listings taken at the end.
     pub watches: Vec<Recording>,
-    /// The stacks for which `watches` contains every event, and the log index up to which that
-    /// holds. `None` in runs that use the previous release's binary.
+    /// Describes the stacks and the range of log indexes for which `watches` must contain every
+    /// event. `None` in runs that use the previous release's binary.
     pub archive: Option<Archive>,
     /// Intervals in which members may have restarted.
     pub restarts: Vec<Restart>,
@@ -139,7 +139,8 @@ impl Evidence {
     }
 }
 
-/// Returns the directory for the records of era `number`, one of the run's earlier clusters.
+/// Returns the directory for the recordings of a cluster that was destroyed during the run.
+/// `number` counts these clusters from 0.
 fn era_dir(dir: &Path, number: usize) -> PathBuf {
     dir.join(format!("era-{}", number + 1))
 }

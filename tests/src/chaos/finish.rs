@@ -80,8 +80,9 @@ impl Run {
         self.converge(situation).await
     }
 
-    /// Checks a stack for drift, and returns the drift that any attempt found. In runs with bounded
-    /// load, repeats the check while reads time out, which happens on an overloaded machine.
+    /// Runs a drift check on a stack. Reads can time out on an overloaded machine, so runs that set
+    /// `writes_per_step` retry the check, up to `CHECK_ATTEMPTS` attempts. The reply includes the
+    /// drift found by all attempts.
     pub(super) async fn check(&self, stack: &StackName) -> Result<v1::CheckReply, Error> {
         let (mut attempts, mut drifts) = (1, Vec::new());
         loop {

@@ -116,8 +116,9 @@ pub struct WriteRecord {
 
 /// Sorts a client's writes into commit order for [`ExpectedContent::record`].
 ///
-/// Writes keep their call order, unless the client learned the outcome late. Later calls may have
-/// overtaken such a write, so it is placed by its revision.
+/// Most writes commit in the order in which they were sent. But if the client stopped waiting for a
+/// write and looked up its outcome later, subsequent writes may have committed first. Such a write
+/// is ordered by its revision number.
 pub(super) fn in_commit_order(operations: &[WriteRecord]) -> Vec<&WriteRecord> {
     let position = |done: &WriteRecord| match done.outcome {
         Outcome::Ok {
@@ -176,7 +177,8 @@ impl ExpectedContent {
         }
     }
 
-    /// Returns one of the candidates for the stack's content after the last acknowledged change.
+    /// Returns a best guess at the stack's content after the last acknowledged change. If several
+    /// contents are possible, picks the last in the list.
     pub fn likely(&self) -> Option<&Option<Content>> {
         self.possible.last()
     }
@@ -230,9 +232,11 @@ impl ExpectedContent {
         }
     }
 
-    /// Returns the contents that the stack could have had just before `revision`, or at `revision`
-    /// if `changed` is false. Any gap since the last acknowledged revision must be explained by
-    /// requests with unknown outcomes.
+    /// Returns the contents that the stack could have had before a request that was acknowledged
+    /// with `revision`. `changed` says whether the request created that revision.
+    ///
+    /// If revision numbers were skipped since the previous acknowledgement, requests with unknown
+    /// outcomes must have created those revisions.
     fn contents_before(
         &self,
         stack_id: u64,

@@ -127,9 +127,9 @@ impl Run {
                 (history.stack.clone(), possible.unwrap_or_default())
             };
             let actual = exists.get(&stack).cloned().unwrap_or_default();
-            // Find the possible contents that match the objects in the cloud. Several may match,
-            // because the inventory does not show an object's protocol. Resubmit only if exactly
-            // one matches.
+            // Work out the stack's current content by comparing each candidate with the objects in
+            // the cloud. Candidates that differ only in an object's `CloudProtocol` look the same
+            // in the cloud, so skip the stack unless exactly one matches.
             let fit = possible
                 .into_iter()
                 .flatten()

@@ -1,5 +1,6 @@
-//! A stack so large that each change to it is staged across several log entries. The staging may
-//! differ between builds, so upgrade faults switch builds in the middle of such a change.
+//! A stack so large that each change must be split across several log entries. Releases may split
+//! changes differently, so the upgrade faults restart a member on another release in the middle of
+//! such a change.
 
 use std::{
     collections::BTreeSet,

@@ -172,7 +172,8 @@ impl Load {
         }
         let (chance, has_provider) = (&mut self.chance, self.outside.has_provider);
         match certain {
-            // The content is ambiguous, so send a delete or a full template to make it known again.
+            // The client does not know the stack's current content. Send a delete or a full
+            // template, because their result does not depend on the previous content.
             None if chance.per_mille(200) => StackRequest::Delete,
             None => StackRequest::Up(draw_content(chance, has_provider)),
             Some(None) if chance.per_mille(500) => {
@@ -358,11 +359,12 @@ pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
     }
 }
 
-/// Returns the overall outcome of a request that was retried after an attempt with an unknown
-/// outcome.
+/// Combines the outcomes of two attempts at a request: `first`, which is unknown, and the retry
+/// `second`.
 ///
-/// The outcome stays unknown if the retry found the cluster unavailable, or was a no-op rollback
-/// (which is answered without a log entry). Neither reveals whether the first attempt was applied.
+/// Normally `second` is the result. The outcome stays unknown if the retry found the cluster
+/// unavailable, or was a no-op rollback, which is answered without a log entry. Neither response
+/// shows whether the first attempt was applied.
 pub(super) fn outcome_after_retry(
     first: Outcome,
     second: Outcome,

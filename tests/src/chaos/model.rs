@@ -153,8 +153,8 @@ impl LiveStack {
             StackRequest::Up(content) => self.declared(content),
             StackRequest::Patch(_) if self.deleting => return None,
             StackRequest::Patch(patch) => self.declared(&patch.apply_to(self.content())?),
-            // Use the model's own record of the target revision, not the content that the client
-            // expected.
+            // A rollback request also carries the content that the client expects to restore.
+            // Ignore that content, and look up revision `to` in the model.
             StackRequest::Rollback { to, .. }
                 if *to == self.revisions.revision() && !self.deleting =>
             {
@@ -174,9 +174,9 @@ impl LiveStack {
         base.is_some_and(|base| base != self.revisions.revision())
     }
 
-    /// Returns whether the request may be rejected with `reason` in this state. The reason need not
-    /// be the only one that applies. Returns `None` if the reason does not depend on the stack's
-    /// state.
+    /// Returns whether `reason` is a valid reason to reject the request in this state. Other
+    /// reasons may be valid too. Returns `None` if the model cannot judge `reason` because it is
+    /// unrelated to the stack's state.
     fn may_reject(&self, request: &StackRequest, base: Option<u64>, reason: &str) -> Option<bool> {
         Some(match reason {
             // An `up` also fails with `stack_exists` if it loses a race with another request.

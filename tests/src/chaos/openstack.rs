@@ -31,8 +31,8 @@ const NETWORKS: u64 = 3;
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// Number of operations from a client's quota that each OpenStack write uses up, in runs that limit
-/// the load. These writes cost several times more CPU than other writes.
+/// How many operations of a client's quota one OpenStack write costs, in runs that have quotas. An
+/// OpenStack write takes several times as much CPU as an ordinary write.
 const GRANTS_PER_WRITE: u32 = 3;
 
 /// The image and flavor for new servers.
@@ -146,7 +146,8 @@ async fn change(
         if quota.is_bounded() && grants.next().is_none_or(|n| n % GRANTS_PER_WRITE != 0) {
             continue;
         }
-        // Ignore the outcomes. The stacks in the simulated cloud already test acknowledgements.
+        // Ignore the responses. Whether acknowledged writes take effect is already checked for the
+        // stacks that use the simulated cloud.
         if chance.per_mille(100) {
             let request = RequestId::fresh();
             let _ = quota

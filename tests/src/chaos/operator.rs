@@ -13,22 +13,24 @@ use crate::{
 /// Maximum number of actions that the API accepts in an approval.
 const MAX_APPROVED_ACTIONS: usize = 1_000;
 
-/// Substring that identifies the error for an adopted object that would have to be replaced. All
-/// provider errors share a single code, so the harness matches the command that the message
-/// suggests.
+/// Text by which the harness recognizes the error that an adopted object needs replacement. All
+/// provider errors have the same code, so the harness looks for the command that the error message
+/// recommends.
 const MARK_ADVICE: &str = "anneal resource mark";
 
 /// Text that precedes the comma-separated object ids in the error that Anneal reports when a
 /// resource could adopt several objects.
 const CANDIDATES_PREFIX: &str = "several objects from lost clusters: ";
 
-/// Selects the problems that the operator may resolve.
+/// Whether the cluster is recovering from a disaster, which determines the problems that the
+/// simulated operator may fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
-    /// No cluster was lost, so Anneal must determine the state of every object without help. The
-    /// operator only approves held actions and retries failures.
+    /// Normal operation, as opposed to disaster recovery. The operator only approves actions and
+    /// retries failures. Anneal must work out by itself which objects exist.
     Routine,
-    /// The cluster was recovered, so the operator also resolves interrupted creates and adoptions.
+    /// The cluster was destroyed and bootstrapped again. The operator also decides whether
+    /// interrupted creates left an object, and helps resources adopt existing objects.
     AfterDisaster,
 }
 
@@ -37,7 +39,8 @@ pub enum Situation {
 pub struct Intervention {
     /// The name of the resource.
     pub resource: String,
-    /// `retry`, `mark`, `import`, `resolve`, or `approve` followed by the held action.
+    /// The kind of request: `retry`, `mark`, `import` or `resolve`. An approval also names the
+    /// action, as in `approve replace`.
     pub kind: String,
     /// The deletion that the request permits, if any.
     pub consent: Option<Consent>,
@@ -57,10 +60,11 @@ pub struct Operator<'a> {
 }
 
 impl Operator<'_> {
-    /// Approves the stack's held actions, and tries at most one remedy for each blocked resource.
+    /// Approves the stack's actions that wait for approval, then tries at most one fix, such as a
+    /// retry, on each blocked resource.
     ///
-    /// The resources are listed only once, and each remedy is chosen from the error in that
-    /// listing. Retrying a resource clears its error, so the error must be read before any retry.
+    /// The fix depends on the resource's error, and a retry clears that error. All resources are
+    /// therefore listed once, before any fix is tried.
     pub async fn attend(&self, stack: &v1::Stack) -> Vec<Intervention> {
         let mut interventions = self.approve(stack).await;
         let has_hold = stack.counts.is_some_and(|counts| counts.on_hold > 0);
@@ -78,8 +82,8 @@ impl Operator<'_> {
 
     /// Approves the stack's held actions.
     pub async fn approve(&self, stack: &v1::Stack) -> Vec<Intervention> {
-        // This early return also covers members that run the previous release. They lack the RPCs
-        // below, and always report zero held actions.
+        // Return early if no action is waiting for approval. Members of the previous release always
+        // report zero, so they never receive the RPCs below, which they do not implement.
         if stack.held == 0 {
             return Vec::new();
         }
@@ -134,11 +138,11 @@ impl Operator<'_> {
         reply.is_ok().then(|| intervention("retry", None))
     }
 
-    /// Resolves an instance whose state the cluster cannot determine, and returns whether the
-    /// cluster accepted a resolution.
+    /// If the resource has an instance in the `unknown` state, tells the cluster whether its object
+    /// exists. Returns whether the cluster accepted such a request.
     ///
-    /// Instances in a known state are skipped. Reporting such an instance as absent after a failed
-    /// deletion would abandon its object.
+    /// Instances in other states are skipped. For example, declaring an instance absent after its
+    /// deletion failed would leak the object.
     async fn resolve(&self, name: &ResourceName, resource: &v1::Resource) -> bool {
         let deposed = resource.deposed.iter();
         let deposed = deposed.map(|deposed| (deposed.instance, &deposed.observed));
@@ -175,8 +179,9 @@ impl Operator<'_> {
             match reply.await {
                 Err(Error::Refused(refusal) | Error::AlreadyExists(refusal))
                     if refusal.reason == "physical_id_held" => {}
-                // After any other error the object may belong to this instance, so reporting the
-                // instance as absent could create a duplicate.
+                // Try the next object only if another instance owns this one. After any other
+                // error, stop: the object may belong to this instance, and declaring the instance
+                // absent could create a duplicate.
                 reply => return reply.is_ok(),
             }
         }

@@ -19,7 +19,7 @@ enum Stage {
 
 #[derive(Clone, Copy, Debug)]
 struct Grant {
-    /// Sequence number that lets a client detect a new grant.
+    /// Sequence number of this quota refill. Clients compare the number to detect a new refill.
     serial: u64,
     operations: u32,
     stage: Stage,
@@ -83,7 +83,8 @@ impl Pacer {
 pub(super) struct Quota {
     grants: watch::Receiver<Grant>,
     is_bounded: bool,
-    /// Sequence number of the last grant that was applied to `remaining`.
+    /// Sequence number of the last `Grant` that refilled `remaining`. Ensures that each grant
+    /// refills the quota only once.
     serial: u64,
     remaining: u32,
 }

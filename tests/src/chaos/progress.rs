@@ -1,5 +1,5 @@
-//! Controls the client load during a run by granting operations to clients and waiting for the
-//! results.
+//! Refills the clients' request quotas during a chaos run, and waits until the clients have made
+//! progress.
 
 use std::time::{Duration, Instant};
 
@@ -13,15 +13,15 @@ use super::{
 };
 use crate::cloud::{Fault, JournalEvent};
 
-/// Ratio of a reader's quota to a writer's quota. Readers pause about a fifth as long between
-/// operations.
+/// Number of operations that a reading client is allowed for each operation of a writing client.
+/// Readers send requests about five times as often.
 const READS_PER_WRITE: u32 = 5;
 
 /// Interval for polls that are expensive for the harness or the cluster.
 pub(super) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(400);
 
-/// Initial interval between grants while the harness waits for progress. The interval grows over
-/// time, to back off when the cluster is overloaded.
+/// Initial interval at which the harness refills the clients' request quotas while it waits for
+/// progress. The interval grows over time, to relieve an overloaded cluster.
 const FIRST_REGRANT: Duration = Duration::from_millis(400);
 
 impl Run {
@@ -39,8 +39,8 @@ impl Run {
         }
     }
 
-    /// Keeps the load running until the cluster has acknowledged as many new writes as there are
-    /// stacks. Also waits until local reads and status samples have been recorded.
+    /// Keeps the clients running until the cluster has acknowledged `settings.stacks` more writes.
+    /// Also waits until the checkers have some replica reads and member status samples to examine.
     pub(super) async fn await_progress(&mut self) {
         let target = self.acknowledged() + self.settings.stacks;
         let began = Instant::now();
@@ -61,8 +61,9 @@ impl Run {
         }
     }
 
-    /// Keeps the load running until the cloud has injected every kind of call fault. The report lists
-    /// any kind that is still missing after [`HANG_GUARD`].
+    /// Keeps the clients running until the simulated cloud has injected every kind of `Fault` into
+    /// at least one API call. Gives up after [`HANG_GUARD`], and the run's report then lists the
+    /// missing kinds.
     pub(super) async fn await_call_faults(&self) -> Result<(), String> {
         let began = Instant::now();
         while !self.stop.is_requested() && began.elapsed() < HANG_GUARD {

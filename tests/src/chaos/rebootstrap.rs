@@ -66,9 +66,9 @@ impl Run {
         let occupied = self.occupied_resources().await?;
         let desired = self.desired_stacks(&before);
         self.resubmit_and_adopt(&desired).await?;
-        // Disable cloud faults, so that every object can be read before the cluster resumes. An
-        // unreadable object may have been deleted, which would leave its dependents with dangling
-        // references.
+        // Turn off cloud faults, so that the paused cluster can refresh every object. If a read
+        // failed, the cluster could miss that the object is gone, and give its dependents dangling
+        // references after resuming.
         self.cloud.set_behaviour(&Behaviour::reliable()).await?;
         self.command(&["cluster", "resume", "--preview"]).await?;
         // Approve before resuming the cluster. If many objects have vanished, the cluster keeps
@@ -162,12 +162,12 @@ impl Run {
         Ok(found)
     }
 
-    /// Returns the resources that may already have an object, according to the recovered state. The
-    /// new cluster does not try to adopt an object for such a resource.
+    /// Returns the resources for which the recovered state records an object that exists or may
+    /// exist. The new cluster does not try to adopt another object for these resources.
     ///
-    /// The list is read from the cluster because the cloud's journal is not sufficient. A create
-    /// that was in flight may never have reached the cloud, and calls from a Terraform provider
-    /// carry no fencing token.
+    /// The cloud's journal cannot provide this list, so the cluster is queried. An interrupted
+    /// create may never have reached the cloud. Also, calls from Terraform providers carry no
+    /// fencing token, so they cannot be matched to log entries.
     async fn occupied_resources(&self) -> Result<ResourceNames, Failure> {
         let mut occupied = ResourceNames::new();
         for stack in self.all_stacks() {
@@ -250,8 +250,9 @@ impl Run {
         Ok(())
     }
 
-    /// Checks that each desired object exists exactly once. Leftover objects that the new cluster
-    /// could not have known about are deleted directly from the cloud.
+    /// Checks that each desired object exists exactly once after disaster recovery. An object that
+    /// belongs to no stack is a violation, unless the new cluster could not have known about the
+    /// object. Either way, the object is deleted directly from the cloud.
     async fn check_recovery(
         &mut self,
         desired: &DesiredStacks,

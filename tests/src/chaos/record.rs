@@ -56,7 +56,8 @@ pub struct ClientOperation {
 }
 
 impl ClientOperation {
-    /// Returns the deletions that the operation permits. `at_us` is `called_ns` on the wall clock.
+    /// Returns which objects this operation allows Anneal to delete, if any. `at_us` is the
+    /// wall-clock time at which the request was sent.
     pub(super) fn consent(&self, at_us: u64) -> Option<Consent> {
         let ClientAction::Changed { asked, outcome, .. } = &self.did else {
             return None;

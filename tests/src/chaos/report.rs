@@ -73,7 +73,8 @@ pub struct Report {
     pub converged_ms: u64,
     /// Number of failed resources that the harness retried, as an operator would.
     pub retried: u64,
-    /// Number of the operator's other requests, such as approvals, by kind.
+    /// Number of requests other than retries, such as approvals, that the simulated operator sent,
+    /// by kind.
     #[serde(default)]
     pub interventions: BTreeMap<String, u64>,
     /// Number of actions that correctly waited for approval while a provider reported false state,

@@ -92,8 +92,8 @@ pub(super) struct Run {
     pub(super) injected: Vec<InjectedFault>,
     /// The stacks about which a provider is currently lying.
     pub(super) witnesses: Vec<Witness>,
-    /// Number of actions that still waited for approval when the harness cleaned up `witnesses`, by
-    /// kind of action.
+    /// Number of actions, by kind, that were still waiting for approval when the harness cleaned up
+    /// `witnesses`, the stacks about which a provider reported false state.
     pub(super) witness_holds: BTreeMap<String, u64>,
     /// Tasks that track the interrupted actions of lost members.
     watches: Vec<JoinHandle<Loss>>,
@@ -110,7 +110,7 @@ pub(super) struct Run {
     /// Number of the operator's requests other than retries, by kind.
     pub(super) interventions: BTreeMap<String, u64>,
     pub(super) resubmitted: u64,
-    /// When faults were turned off.
+    /// The time at which fault injection ended.
     pub(super) faults_off: Instant,
     pub(super) began: Instant,
 }
@@ -231,7 +231,7 @@ impl Run {
         })
     }
 
-    /// Returns the cloud's behaviour during the fault phase.
+    /// Returns the fault injection settings that the simulated cloud uses while faults are enabled.
     pub(super) fn faulty_behaviour(&self) -> Behaviour {
         let bad = Behaviour::faulty(self.settings.seed);
         match self.settings.careless {
@@ -253,8 +253,8 @@ impl Run {
             Some(_) => self
                 .histories
                 .push(Arc::new(Mutex::new(StackHistory::new(LARGE)))),
-            // The released build lacks Terraform configurations and some OpenStack types, so start
-            // these clients only in runs without that build.
+            // Start the OpenStack and Terraform clients only if no member runs the previous
+            // release. That release lacks Terraform configurations and some OpenStack types.
             None => {
                 tasks.extend(self.load_openstack(pacer)?);
                 tasks.extend(self.load_configurations(pacer)?);
@@ -327,7 +327,8 @@ impl Run {
         }
     }
 
-    /// Waits for all tracking tasks to finish.
+    /// Waits for the tasks that measure recovery after the loss of a member, and stores their
+    /// results in `losses`.
     pub(super) async fn await_loss_tracking(&mut self) -> Result<(), String> {
         for watched in std::mem::take(&mut self.watches) {
             let loss = watched

@@ -30,7 +30,8 @@ pub(super) const MAX_UNSETTLED: usize = 2;
 /// The rejection reason recorded for a request that was not applied and can no longer be applied.
 pub(super) const NEVER_APPLIED: &str = "never_applied";
 
-/// Name of the stack that a fence tries to pause. No client ever creates this stack.
+/// Name of a stack that never exists. `settle` sends a pause request for this stack to learn
+/// another request's outcome (see the module docs).
 const FENCE_STACK: &str = "fence";
 
 /// Returns the final outcome of `request`.
@@ -58,8 +59,9 @@ pub(super) async fn settle(client: &Client, request: &RequestId) -> Result<Outco
         .map_err(|_| format!("request {request} is unsettled after {HANG_GUARD:?}: {last_error}"))
 }
 
-/// Returns whether `error` is final: either the fence was rejected, or the state machine returned
-/// its stored rejection of the original request.
+/// Returns whether `error` is a rejection that the state machine has stored under the request id,
+/// so that the original request can never be applied. The rejection may be for the original request
+/// or for the pause request that `settle` sends.
 fn is_stored_rejection(error: &Error) -> bool {
     error.refusal().is_some_and(|refusal| {
         matches!(
@@ -76,8 +78,8 @@ fn is_stored_rejection(error: &Error) -> bool {
 /// A client's requests with an unknown outcome, oldest first.
 #[derive(Debug)]
 pub(super) struct Unsettled {
-    /// The client that sends the fences. It has a long deadline even if the original requests had a
-    /// short one.
+    /// The client used to determine the final outcomes (see the module docs). This client has a
+    /// long timeout, even if the original requests were sent with a short timeout.
     client: Client,
     /// Each request's index in the operation history, and its request id.
     requests: VecDeque<(usize, RequestId)>,
@@ -93,8 +95,9 @@ impl Unsettled {
         self.requests.push_back((position, request));
     }
 
-    /// Settles the oldest request and returns its index in the history together with its outcome.
-    /// Returns `None` if no more than `keep` requests are unsettled, or if the cluster is gone.
+    /// Determines the final outcome of the oldest request whose outcome is unknown. Returns the
+    /// request's index in the history, and the outcome. Returns `None` if at most `keep` outcomes
+    /// are unknown, or if the cluster has been destroyed.
     pub(super) async fn settle_oldest(
         &mut self,
         keep: usize,

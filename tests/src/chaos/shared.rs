@@ -145,7 +145,8 @@ impl Writer {
         }
     }
 
-    /// Generates an object that may reference a lower-numbered object.
+    /// Generates the object `r{number}`. If `needs` is set, the object may reference an object with
+    /// a lower number, which rules out cycles.
     fn draw_item(&mut self, number: u64, needs: bool) -> (String, Item) {
         let mut needed = BTreeSet::new();
         if needs && number > 0 && self.chance.per_mille(300) {
@@ -208,8 +209,9 @@ impl Writer {
         shown.map(|seen| seen.revision)
     }
 
-    /// Sends a write and records its outcome. An unknown outcome is retried half of the time, and
-    /// an acknowledged request is occasionally resent to check idempotency.
+    /// Sends a write and records its outcome. If the outcome is unknown, retries the write with a
+    /// probability of 50%. Occasionally resends an acknowledged write to check idempotency, and
+    /// returns a violation if the two responses conflict.
     async fn execute(
         &mut self,
         stack_request: StackRequest,
@@ -245,8 +247,9 @@ impl Writer {
             },
         };
         let mut violation = None;
-        // Do not resend rollbacks that changed nothing. Such a rollback is answered without a log
-        // entry, so the resent request could create a revision that the history does not record.
+        // Do not resend a rollback that was a no-op. The cluster answers it without a log entry, so
+        // a resent copy is not recognized as a duplicate. The copy could create a revision that is
+        // missing from the recorded history.
         let is_rollback = matches!(stack_request, StackRequest::Rollback { .. });
         let may_resend = matches!(outcome, Outcome::Ok { changed, .. } if changed || !is_rollback);
         if may_resend && self.chance.per_mille(100) {

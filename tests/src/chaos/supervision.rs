@@ -23,8 +23,9 @@ pub(super) fn is_in_sync(stack: &v1::Stack) -> bool {
 }
 
 impl Run {
-    /// Waits until no stack matches `is_pending`, and returns all stacks. Pending stacks are resumed
-    /// and attended to by the operator.
+    /// Waits until no stack matches `is_pending`, and returns all stacks. On each poll, resumes
+    /// pending stacks that are paused and lets the simulated operator unblock them, for example
+    /// with an approval or a retry.
     ///
     /// # Errors
     ///
@@ -77,8 +78,8 @@ impl Run {
         }
     }
 
-    /// Starts deleting a stack, and records the consent. Returns the request's log index, or `None`
-    /// if the stack does not exist.
+    /// Requests the deletion of a stack, and tells the consent checker that the stack's objects may
+    /// now be deleted. Returns the request's log index, or `None` if the stack does not exist.
     pub(super) async fn delete_stack(&mut self, name: &StackName) -> Result<Option<u64>, Error> {
         let (request, at_us) = (RequestId::fresh(), now_us());
         let index = match self.client.delete_stack(&request, name, None).await {
@@ -90,7 +91,8 @@ impl Run {
         Ok(Some(index))
     }
 
-    /// Records a request of the harness that permits the deletion of any object in `stack`.
+    /// Tells the consent checker that the harness itself sent a request that allows any object of
+    /// `stack` to be deleted.
     pub(super) fn record_stack_consent(&mut self, stack: &str, at_us: u64, index: u64) {
         self.evidence.consent.given.push(Consent {
             stack: stack.to_owned(),
@@ -109,7 +111,8 @@ impl Run {
     }
 
     async fn attend(&mut self, stack: &v1::Stack, situation: Situation) {
-        // A paused deletion has the status "deleting", and is reported as stuck.
+        // Resume paused stacks. A stack that is paused during its deletion has the status
+        // "deleting" with `stuck` set, instead of "paused".
         if stack.status == "paused" || (stack.status == "deleting" && stack.stuck) {
             // If this fails, the next poll retries.
             self.resume(&StackName::within(&stack.namespace, &stack.name))

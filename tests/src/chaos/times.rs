@@ -42,23 +42,26 @@ impl Times {
 /// Recovery times for one kind of member loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Recovery times of the actions that had no valid reason to wait.
+    /// Times from the loss of a member until each interrupted action was reassigned. Actions with a
+    /// valid reason to wait, such as a retry backoff, are counted in `apart` instead.
     pub times: Times,
     /// The upper bound for `times`, in milliseconds.
     pub bound_ms: u64,
-    /// Number of actions that were due but not reassigned within the tracking period.
+    /// Number of interrupted actions that had no reason to wait, but were still not reassigned when
+    /// tracking timed out.
     pub never: usize,
     /// Recovery times of the actions that waited for a valid reason, by reason.
     pub apart: BTreeMap<String, Times>,
     /// Number of actions that needed no recovery, because the lost member's result had already
     /// arrived.
     pub reported: usize,
-    /// Number of actions that could not be classified.
+    /// Number of interrupted actions whose tracking ended before their outcome was known.
     pub unwatched: usize,
 }
 
 impl Recovery {
-    /// Returns whether all recoveries met the bound, or `None` if no recovery was due.
+    /// Returns whether every action that needed recovery was reassigned within `bound_ms`. Returns
+    /// `None` if no action needed immediate recovery.
     pub fn meets_bound(&self) -> Option<bool> {
         match self.times.max_ms {
             _ if self.never > 0 => Some(false),

@@ -112,8 +112,9 @@ impl Watcher {
                 .await;
             let ended = listened.unwrap_or_else(|| (!received.is_empty()).then_some(End::Broken));
             let next = match ended {
-                // A watcher that keeps disconnecting would never get through the retained history,
-                // so skip to the present.
+                // The events at the cursor are no longer stored. Resume from now instead of from
+                // the oldest stored event, because a watcher that keeps disconnecting would never
+                // catch up.
                 Some(End::HistoryGone) if self.disconnects => Start::Now,
                 Some(End::HistoryGone | End::Gone) => Start::Oldest,
                 Some(End::Broken) | None => cursor(start, &received),
@@ -276,8 +277,8 @@ pub(super) fn listed(name: &str, stack: &str, events: &[v1::Event]) -> Recording
     Recording {
         watcher: name.to_owned(),
         scope: Scope::Named(stack.to_owned()),
-        // Treat the listing as complete. A stack's id is the log index of its creation, so no
-        // earlier events can exist.
+        // Start the recording just before its first event, so that the checkers treat the listing
+        // as complete. A stack has no events from before its creation.
         start: match first {
             Some((index, 0)) => Start::After((index - 1, u32::MAX)),
             _ => Start::Oldest,

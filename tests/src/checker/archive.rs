@@ -6,7 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Recording, all_events, revisions};
 
-/// Describes the part of the event history that the recordings should cover completely.
+/// The stacks and the log index up to which the harness fetched all events from the cluster. A gap
+/// in the recorded events within this range is a violation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Archive {
     /// When archiving began, in nanoseconds on the monotonic clock. The archive includes everything
@@ -31,8 +32,9 @@ pub struct ArchivedStack {
     pub is_deleted: bool,
 }
 
-/// Compares the archive with the recorded events. Reports revisions and deletions that have no
-/// event, and stacks that have events but are not in the archive.
+/// Checks that the recorded events are complete. Every revision and deletion of a stack in
+/// `archive` must have an event, and every stack that has events must be in `archive`. Returns the
+/// violations.
 pub fn missing_history(archive: &Archive, recordings: &[Recording]) -> Vec<String> {
     let (revised, _) = revisions(recordings);
     let events = all_events(recordings);

@@ -17,8 +17,9 @@ pub struct Consent {
     pub scope: ConsentScope,
     /// When the request was sent, in microseconds since the Unix epoch.
     pub at_us: u64,
-    /// An upper bound on the request's log index. If the outcome is unknown, the index is `None`
-    /// and the consent never expires.
+    /// A log index at or after the request's entry. The consent expires when the stack next
+    /// converges. `None` if the request's outcome is unknown, in which case the consent never
+    /// expires.
     pub index: Option<u64>,
 }
 
@@ -26,11 +27,13 @@ pub struct Consent {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ConsentScope {
-    /// All objects of the stack. Used for a whole template, a rollback and a deletion.
+    /// Any object of the stack may be deleted. Applies to requests that submit a full template,
+    /// roll the stack back or delete the stack.
     Stack,
     /// The objects of the resources that a patch names, and of their transitive dependents.
     Resources(BTreeSet<String>),
-    /// The object with this id. Used for an approval and for `resource mark`.
+    /// Only the object with this id may be deleted. Applies to approvals and to `anneal resource
+    /// mark`.
     Object(String),
 }
 
@@ -144,9 +147,10 @@ impl<'a> History<'a> {
         labels.min().or_else(|| is_cleanup().then_some("cleanup"))
     }
 
-    /// Returns a log index that had been committed when the call arrived. This is normally the
-    /// call's fencing token. Calls from Terraform providers carry no token, so the highest token of
-    /// any earlier write is used instead.
+    /// Returns a log index that was already committed when call `number` reached the cloud.
+    /// Normally this is the call's fencing token, which is the log index of its assignment. Calls
+    /// from Terraform providers have no token, so the highest token of any earlier write is used
+    /// instead.
     fn log_position(&self, number: u64) -> u64 {
         let call = &self.calls[&number];
         if !is_by_provider(&call.instance) {
@@ -183,7 +187,8 @@ impl<'a> History<'a> {
         later.filter(move |call| call.stack == first.stack && call.name == first.name)
     }
 
-    /// Returns whether a create reported an error, and no later call confirmed the object.
+    /// Returns whether call number `create` returned an error, and no later call showed Anneal that
+    /// the object exists.
     fn has_failed(&self, create: u64) -> bool {
         let call = &self.calls[&create];
         let confirms = |later: &Call| {
@@ -200,8 +205,8 @@ impl<'a> History<'a> {
         call.fault == Some(Fault::FailAfter) && !self.later_calls(create).any(confirms)
     }
 
-    /// Returns whether the create took effect too late: a later assignment had already probed for
-    /// the object and found nothing.
+    /// Returns whether call number `create` took effect only after Anneal had searched for the
+    /// object and found nothing. Such a late create counts as a duplicate.
     fn is_duplicate(&self, create: u64) -> bool {
         let call = &self.calls[&create];
         self.calls.values().any(|probe| {

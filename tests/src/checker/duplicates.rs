@@ -42,7 +42,8 @@ pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) 
                 };
                 let resource = (call.stack.as_str(), call.name.as_str());
                 if call.instance.is_empty() {
-                    // A lookup by name counts as a probe of every instance with that name.
+                    // A call without an ownership tag is a lookup by resource name. Count the
+                    // lookup as a probe of every instance of that resource.
                     let of_name = instances
                         .values_mut()
                         .filter(|one| one.resource == resource);
@@ -91,8 +92,8 @@ pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) 
         };
         if let Some(instance) = instances.get_mut(owner) {
             instance.live.remove(gone);
-            // After a Terraform provider has deleted an object, it needs no probe before reusing
-            // the name.
+            // Normally, a second create needs a probe first. A Terraform provider that deleted the
+            // object itself may reuse the name at once, so count its delete as a probe.
             instance.probed_since |= is_by_provider(owner.1) && record.call != 0;
         }
     }
@@ -152,7 +153,8 @@ mod tests {
             .creates("s/r", "k2", 0, "o2");
         let both = both.build();
         assert_eq!(duplicate_creates(&both, &[]).len(), 1);
-        // The second create arrives at 7 µs.
+        // The second create arrives at 7 µs. If the cluster was re-bootstrapped by then, the create
+        // comes from a new cluster and is not a duplicate.
         let with_recovery_at =
             |at_us| duplicate_creates(&both, &[RecoveryPoint { at_us, index: 0 }]).len();
         assert_eq!((with_recovery_at(7), with_recovery_at(8)), (0, 1));

@@ -36,8 +36,8 @@ pub struct LocalRead {
 /// An interval in which member processes may have restarted, in monotonic nanoseconds.
 pub type Restart = (u64, u64);
 
-/// Returns the number of restarts that ended before `from_ns`, or `None` if a restart overlaps the
-/// interval from `from_ns` to `to_ns`.
+/// Identifies the period between two restarts that contains `from_ns..=to_ns`, by counting the
+/// earlier restarts. Returns `None` if a restart overlaps the interval.
 pub(super) fn restart_epoch(restarts: &[Restart], from_ns: u64, to_ns: u64) -> Option<usize> {
     if restarts
         .iter()
@@ -111,7 +111,8 @@ pub fn uncommitted_reads(
                 read.member, seen.revision, read.stack, seen.id
             ));
         }
-        // A committed revision implies that all earlier revisions were committed.
+        // Accept this revision or any later revision of the stack as proof that it was committed,
+        // because revisions are committed in order.
         let later = (seen.id, u64::MAX);
         if committed.range(at..=later).next().is_none() {
             violations.push(format!(

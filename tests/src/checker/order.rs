@@ -146,7 +146,9 @@ mod tests {
         };
         let early = base().deletes("i", 3, "o1").build();
         assert_eq!(find_violations(&early, []).len(), 1);
-        // The second object is created under token 9 at 4 µs, and the deletion arrives at 7 µs.
+        // In this journal, `o2` is created at 4 µs by the assignment at log index 9, and `o1`,
+        // which it references, is deleted at 7 µs. Place the disaster recovery on either side of
+        // these values.
         let with_recovery_at =
             |at_us, index| out_of_order(&early, [], &[RecoveryPoint { at_us, index }]).len();
         assert_eq!(

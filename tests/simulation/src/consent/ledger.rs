@@ -1,4 +1,5 @@
-//! The oracle's record of what users have consented to in a stack.
+//! Tracks which objects of a stack users have agreed to destroy. The consent checker
+//! (`ConsentOracle`) keeps this record independently of the state machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -50,23 +51,26 @@ pub(super) struct Ledger {
     /// Resources that a user changed by submitting directly, without a plan, and their transitive
     /// dependents. Such a submission implies consent to replace them.
     submitted: BTreeSet<Text>,
-    /// Resources that were settled until drift or an automatic revision affected them. No user
-    /// asked for their pending change, so an earlier submission does not count as consent.
+    /// Resources that were up to date until drift or an automatic revision made another change
+    /// necessary. No user requested that change, so consent given for an earlier change does not
+    /// cover it.
     repairing: BTreeSet<Text>,
-    /// Unsettled resources whose pending change has a cause other than a direct submission, such as
-    /// drift or a plan. The state machine may hold their actions for approval.
+    /// Resources whose pending change may legitimately wait for approval, because the change was
+    /// caused by drift, a plan, or anything else other than a user's direct submission.
     pub(super) disturbed: BTreeSet<Text>,
-    /// Resources that the current entry changes automatically.
+    /// Resources that the current log entry changes without a user's request. `propagate` extends
+    /// the effect to the resources that reference them.
     newly_automatic: BTreeSet<Text>,
     /// Resources whose drift the current entry starts to repair.
     newly_drifted: BTreeSet<Text>,
-    /// Instances that were settled and then affected by drift. An approval from before the drift
-    /// does not permit replacing them.
+    /// Instances that had reached their desired state before drift affected them. Any approval
+    /// given before the drift is outdated, and does not permit replacing them.
     overtaken: BTreeSet<InstanceId>,
-    /// Set if the current entry is a submission without a plan.
+    /// Set if the log entry being processed is a change that a user submitted directly, instead of
+    /// by applying a plan.
     is_submitting: bool,
-    /// Set if the stack has not converged since the cluster began to enforce consent. Changes from
-    /// before that point count as having consent.
+    /// Set from the time the cluster starts to enforce consent until the stack next converges.
+    /// Pending changes may be older than the enforcement, so they are assumed to have consent.
     predates_consent: bool,
 }
 
@@ -97,8 +101,8 @@ impl Ledger {
         }
     }
 
-    /// Returns whether a user's submission or removal is the only cause of the resource's pending
-    /// change.
+    /// Returns whether the resource's pending change comes only from a user who changed or removed
+    /// the resource, and not from drift or another cause. Such a change must not wait for approval.
     pub(super) fn is_plain(&self, model: &ReferenceModel, id: ResourceId) -> bool {
         let name = &model.resources[&id].name;
         match model.is_desired(id) {
@@ -107,7 +111,8 @@ impl Ledger {
         }
     }
 
-    /// Records the consent of a request to the stack `id`. Ignores rejected and repeated requests.
+    /// Records which deletions and replacements the request in `entry` permits in stack `id`.
+    /// Ignores rejected and duplicate requests.
     pub(super) fn record_request(&mut self, id: StackId, entry: &Entry, staged: &StagedItems) {
         if entry.applied.rows.is_empty() {
             return;
@@ -181,8 +186,8 @@ impl Ledger {
         for instance in &self.marked {
             let row = entry.before.instances.get(instance);
             if let Some(row) = row.filter(|row| row.drift == Some(ReportedDrift::Marked)) {
-                // The instance was marked unhealthy, to be replaced by the stack's next change.
-                // That change is the one being recorded.
+                // An operator marked this instance as unhealthy, so the next change to its stack
+                // replaces the instance. The change being recorded here triggers that replacement.
                 let name = &entry.before.resources[&row.resource].name;
                 self.disturbed.insert(name.clone());
                 self.repairing.clear();
@@ -203,9 +208,9 @@ impl Ledger {
         }
     }
 
-    /// Records that a user applied a plan. A plan permits destroying only the instances that it
-    /// lists, and cancels the consent of earlier submissions unless the stack still has queued
-    /// changes.
+    /// Records that a user applied a plan. The plan permits destroying only the instances that it
+    /// lists. Consent from earlier changes that were submitted without a plan is withdrawn, unless
+    /// the stack still has changes queued.
     fn record_plan(
         &mut self,
         id: StackId,
@@ -248,7 +253,8 @@ impl Ledger {
         self.newly_drifted.insert(name.clone());
     }
 
-    /// Records drift of a resource, or a change by an automatic revision.
+    /// Records that the resource must change for a reason other than a user's request: drift, or a
+    /// revision that Anneal created automatically.
     fn record_automatic_change(&mut self, name: &Text) {
         self.disturbed.insert(name.clone());
         self.newly_automatic.insert(name.clone());
@@ -277,8 +283,8 @@ impl Ledger {
             return;
         }
         add_dependents(&mut automatic, id, entry.after);
-        // A single entry can both submit a change and start a drift repair. Either could then be
-        // the cause of a resource's change, so add nothing to `repairing`.
+        // `repairing` is only for changes that no user requested. If this log entry also contains a
+        // user's submission, the cause of each change is ambiguous, so leave `repairing` as it is.
         let is_mixed = std::mem::take(&mut self.is_submitting);
         let automatic = automatic.into_iter().filter(|_| !is_mixed);
         self.repairing

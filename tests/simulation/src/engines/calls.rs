@@ -18,7 +18,8 @@ use crate::world::{Call, CallKind, CallResponse, ObjectProperties, attributes};
 
 use crate::engines::{AssignmentStage, Engine, EngineEnv, StepResult};
 
-/// Returns the id scope that an engine reports with the result of a call.
+/// Returns the scope within which the call's physical id is unique. The engine reports this scope
+/// together with the call's result.
 pub(crate) fn scope_of(call: &Call) -> ReportedScope {
     let scope = IdScope {
         location: call.location,
@@ -275,7 +276,8 @@ impl Engine {
     }
 }
 
-/// Returns the response of a provider that lies about an update or a read, and changes no object.
+/// Randomly makes up a false provider response to an update or a read, without changing any object.
+/// Returns `None` if the call should run normally.
 fn false_response(
     instance: InstanceId,
     call: &Call,

@@ -15,8 +15,9 @@ impl ReferenceModel<'_> {
         assignment.is_some_and(|it| !it.lost && it.action == Action::Delete)
     }
 
-    /// Returns whether the running delete is a first attempt, which the engine can still decline if
-    /// the resource becomes desired again.
+    /// Returns whether a running delete can still be called off. On a first attempt, the engine can
+    /// decline the delete if the resource is declared again. Retries and deletes of tainted
+    /// instances cannot be called off.
     pub fn is_delete_revocable(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_first = row.assignment.as_ref().is_some_and(|it| it.first_delete);
@@ -48,7 +49,8 @@ impl ReferenceModel<'_> {
         if self.is_never_deleted(instance) || self.is_never_deleted(upstream) {
             return false;
         }
-        // An instance that is obsolete anyway is always deleted before the dependency.
+        // An instance that has to be deleted in any case always goes before `upstream`. A first
+        // delete attempt does not count as such a case, because the engine can still call it off.
         let can_be_declined =
             self.is_deleting(instance) && row.assignment.as_ref().is_some_and(|it| it.first_delete);
         if row.role != Role::Current

@@ -37,9 +37,9 @@ impl ReferenceModel<'_> {
         matches!(observed, ObservedState::Present { .. }) && !self.in_flight(instance)
     }
 
-    /// Returns whether the instance is ready to be replaced because its resource's type has
-    /// changed. This state implies missing consent: otherwise the state machine would already have
-    /// replaced the instance.
+    /// Returns whether the resource's type has changed and its dependencies are settled, so that
+    /// the instance could be replaced now. If so, the replacement must be waiting for consent,
+    /// because the state machine would otherwise have started it already.
     fn is_type_change_due(&self, instance: InstanceId) -> bool {
         let id = self.instances[&instance].resource;
         !self.has_desired_type(instance)

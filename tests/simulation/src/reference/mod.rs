@@ -74,19 +74,19 @@ pub enum Obstacle {
     EarlierStep,
     /// The replacement instance has not settled yet.
     SuccessorNotSettled,
-    /// A deposed instance must be deleted first.
+    /// This old instance must be deleted before its replacement can be created.
     PredecessorFirst(InstanceId),
     /// The resource's current instance must be deleted first.
     DeleteFirst(InstanceId),
     /// The instance must be probed first.
     ProbeFirst,
-    /// A dependency must be probed first.
+    /// The state of this dependency is unknown, so its provider must read (probe) it first.
     ProbeOrder(InstanceId),
-    /// A lost call may still take effect.
+    /// An earlier provider call got no response and may still take effect.
     LateEffect,
     /// The dependencies are on different hosts.
     HostsDiffer,
-    /// An obsolete instance still holds the required name.
+    /// The new object needs a name that is still used by this instance, which awaits deletion.
     NameHeld(InstanceId),
     /// The retry backoff has not elapsed.
     BackingOff,
@@ -94,7 +94,7 @@ pub enum Obstacle {
     FailedUntilRetry,
     /// The action has failed and is not retried automatically.
     Failed,
-    /// An operator must resolve the instance's state.
+    /// Anneal cannot determine whether this instance's object exists, so an operator must decide.
     OnHold(InstanceId),
     /// The action is waiting for a signal and has not timed out.
     Signal,
@@ -245,8 +245,9 @@ impl<'a> ReferenceModel<'a> {
         settled
     }
 
-    /// Returns whether `resource` has been notified that `upstream` settled. Large sets of
-    /// dependents are notified over several entries.
+    /// Returns whether `resource` has been notified that its dependency `upstream` settled. The
+    /// notification can lag, because the state machine spreads it over several log entries if
+    /// `upstream` has many dependents.
     pub fn is_notified(&self, upstream: ResourceId, resource: ResourceId) -> bool {
         let mut cursors = self.stacks.values().flat_map(|stack| &stack.settling);
         cursors
@@ -254,16 +255,17 @@ impl<'a> ReferenceModel<'a> {
             .is_none_or(|cursor| resource <= cursor.through)
     }
 
-    /// Returns the cursor that tracks which dependents have been notified that `upstream` is no
-    /// longer settled. Returns `None` if no such notification is in progress.
+    /// When `upstream` stops being settled, the state machine may need several log entries to
+    /// notify all dependents. Returns the progress of that notification, or `None` if none is in
+    /// progress.
     pub fn unsettling(&self, upstream: ResourceId) -> Option<UnsettleCursor> {
         let mut all = self.stacks.values().flat_map(|stack| &stack.unsettling);
         all.find(|unsettling| unsettling.resource == upstream)
             .copied()
     }
 
-    /// Returns whether `resource` currently considers `upstream` settled, taking pending
-    /// notifications into account.
+    /// Returns whether `upstream` is settled as far as its dependent `resource` knows. This can lag
+    /// behind the true state, because notifying dependents may take several log entries.
     pub fn sees_as_settled(&self, resource: ResourceId, upstream: ResourceId) -> bool {
         match self.unsettling(upstream) {
             Some(cursor) => cursor.after < resource && resource <= cursor.through,
@@ -306,8 +308,8 @@ impl<'a> ReferenceModel<'a> {
         predecessor.filter(|earlier| earlier.fallback_after.is_some())
     }
 
-    /// Returns the definition to apply and the traits of its type. A fallback takes precedence over
-    /// the desired definition.
+    /// Returns the definition to apply and the traits of its type. This is the desired definition,
+    /// unless the resource has fallen back to its previous definition after a failed replacement.
     pub fn target_definition(&self, resource: ResourceId) -> Option<(Digest, TypeTraits)> {
         let desired = self.resources.get(&resource)?.desired.as_ref()?;
         let definition = desired.definition?;
@@ -317,7 +319,8 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
-    /// Computes the fingerprint of the target definition with the current attribute values.
+    /// Computes the fingerprint that an up-to-date instance would have: a digest of the resource's
+    /// target definition and the current values of the attributes that it references.
     pub fn desired_fingerprint(&self, resource: ResourceId) -> Option<Digest> {
         let row = self.resources.get(&resource)?;
         let (digest, _) = self.target_definition(resource)?;
@@ -357,8 +360,8 @@ impl<'a> ReferenceModel<'a> {
         }
     }
 
-    /// Returns whether the subject has exhausted its attempts, even if an automatic retry is
-    /// scheduled.
+    /// Returns whether the resource or instance is marked as failed because it has used up its
+    /// attempts. A scheduled automatic retry does not clear this mark.
     pub fn has_failed(&self, subject: RetrySubject) -> bool {
         self.retry_state(subject).is_some_and(|retry| retry.failed)
     }
@@ -371,7 +374,9 @@ impl<'a> ReferenceModel<'a> {
             .is_some_and(|assignment| !assignment.lost)
     }
 
-    /// Returns whether the instance is due to be deleted.
+    /// Returns whether the instance should be deleted. This is the case if the instance is tainted,
+    /// replaced, partly deleted or no longer declared, or must be deleted so that a dependency can
+    /// be replaced.
     pub fn is_obsolete(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         row.tainted
@@ -434,7 +439,8 @@ impl<'a> ReferenceModel<'a> {
     }
 }
 
-/// Returns whether the stack has queued changes or pending notifications.
+/// Returns whether the stack has queued changes, or has yet to notify some resources that a
+/// dependency became settled or unsettled.
 pub fn has_pending_changes(stack: &StackRow) -> bool {
     !stack.queue.is_empty() || !stack.settling.is_empty() || !stack.unsettling.is_empty()
 }

@@ -28,7 +28,8 @@ impl ReferenceModel<'_> {
         let retry = self.retry_state(subject)?;
         let waits = retry.not_before_ms > self.now_ms;
         match retry.failed {
-            // From feature level 1 on, failed actions are retried automatically.
+            // At feature level 0, an action that has exhausted its attempts stays failed. Later
+            // levels retry the action automatically.
             true if self.level == 0 => Some(Obstacle::Failed),
             true => waits.then_some(Obstacle::FailedUntilRetry),
             false => waits.then_some(Obstacle::BackingOff),
@@ -123,11 +124,11 @@ impl ReferenceModel<'_> {
         row.observed == ObservedState::Unknown && (row.on_hold || !row.traits.can_probe)
     }
 
-    /// Returns whether a lost create may be repeated under the same idempotency key while the
-    /// instance is still `Unknown`.
+    /// Returns whether a create with an unknown outcome may be resent with the same idempotency
+    /// key, before that outcome is known.
     ///
-    /// The object must never have been seen, a probe must have found no object, the desired state
-    /// must be unchanged, and the provider must honour idempotency keys.
+    /// The provider must honour idempotency keys, and the desired state must be unchanged. Also, a
+    /// probe must have found no object, and the object must never have been seen.
     pub fn can_repeat_create(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let Some(effect) = &row.effect else {
@@ -158,7 +159,8 @@ impl ReferenceModel<'_> {
         })
     }
 
-    /// Returns a deposed instance that must be deleted before its replacement is created.
+    /// Returns the resource's old instance, if a delete-before-create replacement must delete that
+    /// instance before creating the new one.
     pub fn predecessor_first(&self, resource: ResourceId) -> Option<InstanceId> {
         let deposed = self.deposed.get(&resource)?;
         deposed
@@ -222,7 +224,8 @@ impl ReferenceModel<'_> {
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Returns whether a dependency is still due to be probed.
+    /// Returns whether the dependency `upstream` has an unknown state and must be probed before its
+    /// dependents. Returns `false` if its attempts have failed or it is waiting for an operator.
     pub fn must_probe_first(&self, upstream: InstanceId) -> bool {
         let failed = self
             .retry_state(RetrySubject::Instance(upstream))
@@ -234,8 +237,9 @@ impl ReferenceModel<'_> {
         unknown && !self.needs_operator(upstream) && !failed
     }
 
-    /// Returns the time until which a lost call may still take effect. Returns `Some` only after a
-    /// probe has looked for the object and found nothing.
+    /// Returns the time until which the object of an interrupted provider call may still appear:
+    /// the call's deadline plus the provider's listing delay. Returns `None` unless a probe has
+    /// already found no object.
     pub fn late_effect_until(&self, instance: InstanceId) -> Option<u64> {
         let row = self.instances[&instance];
         let effect = row.effect.as_ref().filter(|effect| effect.seen_absent)?;
@@ -282,8 +286,8 @@ impl ReferenceModel<'_> {
                 ..
             }
         );
-        // A deposed instance normally waits until its replacement has settled. A tainted instance
-        // (partially created or reported late) has no replacement to wait for.
+        // Keep a replaced instance until its replacement has settled. Tainted instances are exempt:
+        // they stem from a partial create or a late report, so no replacement is pending for them.
         if deposed
             && !first
             && !row.tainted
@@ -305,8 +309,8 @@ impl ReferenceModel<'_> {
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Returns whether the instance holds a name that blocks the creation of a resource in the same
-    /// stack.
+    /// Returns whether a resource in the same stack cannot be created because this instance's
+    /// object already has the name that the resource needs.
     pub fn holds_needed_name(&self, instance: InstanceId) -> bool {
         let stack = self.resources[&self.instances[&instance].resource].stack;
         let is_held = |(id, row): (&ResourceId, &&ResourceRow)| {
@@ -316,8 +320,8 @@ impl ReferenceModel<'_> {
         self.level > 0 && self.resources.iter().any(is_held)
     }
 
-    /// Returns whether the instance is deleted even though it still has dependents. Waiting for
-    /// them would deadlock, because they wait for the replacement, which waits for this deletion.
+    /// Returns whether the instance must be deleted before its replacement is created. Such a
+    /// delete does not wait for dependents to move to the replacement, because that would deadlock.
     pub fn deletes_before_create(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         if self.is_cascade_deleted(instance) {
@@ -339,7 +343,8 @@ impl ReferenceModel<'_> {
     pub fn blocks_early_delete(&self, downstream: InstanceId) -> bool {
         self.in_flight(downstream)
             || self.instances[&downstream].observed == ObservedState::Unknown
-            // A dependent in a cascading delete keeps blocking even if its delete has failed.
+            // A dependent that must itself be deleted for the replacement to proceed always blocks,
+            // even if its delete has failed.
             || self.is_cascade_deleted(downstream)
             || (self.is_obsolete(downstream)
                 // Otherwise, do not wait for a dependent whose delete has failed, because its
@@ -351,11 +356,12 @@ impl ReferenceModel<'_> {
                 ))
     }
 
-    /// Returns the resource's phase, or `None` if the resource is not desired and has no instances.
+    /// Returns the resource's phase, or `None` if the resource is no longer declared and has no
+    /// instances.
     ///
-    /// A resource that is only waiting for a timer counts as `Waiting`, and phases do not change
-    /// when the whole stack is blocked. The state machine could not track either case more
-    /// precisely in constant time.
+    /// The model copies two simplifications that let the state machine maintain phases in constant
+    /// time. A resource that only waits for a timer counts as `Waiting`. Blocking a whole stack,
+    /// for example by pausing it, does not change the phases of its resources.
     pub fn phase(&self, resource: ResourceId) -> Option<Phase> {
         let current = self.current.get(&resource).copied();
         if !self.is_desired(resource) {
@@ -380,8 +386,8 @@ impl ReferenceModel<'_> {
             let exhausted = self.has_failed(RetrySubject::Resource(resource));
             let unknown = self.instances[&current].observed == ObservedState::Unknown;
             if exhausted && !unknown && self.is_obsolete(current) {
-                // The resource has exhausted its attempts. Its obsolete instance will still be
-                // deleted, but the resource counts as failed regardless.
+                // All attempts for the resource have failed. Report `Failed` even though some work
+                // remains: the resource's current instance still has to be deleted.
                 return Some(Phase::Failed);
             }
             let is_due = self.is_obsolete(current) || self.sees_all_as_settled(resource);
@@ -412,7 +418,8 @@ impl ReferenceModel<'_> {
         }
         let failed = |(obstacle, subject): &(Option<Obstacle>, RetrySubject)| match obstacle {
             Some(Obstacle::Failed | Obstacle::FailedUntilRetry) => true,
-            // The retry is due but has not been assigned yet.
+            // The retry delay has elapsed, but a failed action still counts as failed until its
+            // retry is assigned to an engine.
             None | Some(Obstacle::Stack(_)) => self.has_failed(*subject),
             _ => false,
         };

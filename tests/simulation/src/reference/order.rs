@@ -14,8 +14,9 @@ impl<'a> ReferenceModel<'a> {
         self.plan(resource).map_or(&[], |plan| &plan.order)
     }
 
-    /// Returns whether the last plan skipped the instance and its definition is unchanged. Changes
-    /// to the input values of a skipped instance are ignored.
+    /// Returns whether the last applied plan lists the instance as skipped, and its definition has
+    /// not changed since. A skipped instance is not updated when the values that it references
+    /// change.
     pub fn is_skipped(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let plan = self.plan(row.resource);
@@ -42,7 +43,8 @@ impl<'a> ReferenceModel<'a> {
             || !self.is_desired(row.resource)
     }
 
-    /// Returns whether the create or update of the resource waits for an earlier step.
+    /// Returns whether the resource's create or update must wait for an earlier step of the stack's
+    /// plan.
     pub fn apply_awaits_step(&self, resource: ResourceId) -> bool {
         let current = self.current.get(&resource);
         let is_unknown =
@@ -52,7 +54,7 @@ impl<'a> ReferenceModel<'a> {
         !is_unknown && self.awaits_step(resource, lists)
     }
 
-    /// Returns whether the deletion of the instance waits for an earlier step.
+    /// Returns whether the instance's deletion must wait for an earlier step of the stack's plan.
     pub fn delete_awaits_step(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_urgent = || {
@@ -71,7 +73,8 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
-    /// Returns the resources whose unfinished actions delay a `DeleteLast` step of `resource`.
+    /// If the plan deletes an instance of `resource` in a `DeleteLast` step, returns the resources
+    /// whose actions must finish before that step can run.
     pub fn delays_last_deletion(&self, resource: ResourceId) -> Vec<ResourceId> {
         let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
         let unfinished = |step: &PlannedStep| -> Vec<ResourceId> {

@@ -52,8 +52,9 @@ impl ReferenceModel<'_> {
             .or_else(|| self.dependency_hosts(resource).into_iter().next())
     }
 
-    /// Returns the host that must determine the outcome of the instance's lost call, if only one
-    /// host can.
+    /// Returns the host that must probe the instance after an interrupted provider call, if the
+    /// choice is restricted. Some calls keep running after their engine dies, and only their host
+    /// can determine the outcome.
     pub fn pinned_host(&self, instance: InstanceId) -> Option<Text> {
         let row = self.instances[&instance];
         let is_lost = row.observed == ObservedState::Unknown && !self.in_flight(instance);
@@ -61,8 +62,9 @@ impl ReferenceModel<'_> {
         effect.host.clone()
     }
 
-    /// Returns whether the resource can be created in a chunk. It must have no instances, and its
-    /// type must either support probes or have no external object.
+    /// Returns whether the resource's create can be part of a chunk, a batch that an engine runs
+    /// without contacting the leader. The resource must have no instances and not be paused at a
+    /// hook. Its type must support probes or have no external object.
     pub fn is_chunkable(&self, resource: ResourceId) -> bool {
         !self.current.contains_key(&resource)
             && !self.deposed.contains_key(&resource)
@@ -79,7 +81,8 @@ impl ReferenceModel<'_> {
         definition.is_some_and(|definition| engine.offers.contains(&definition.type_name))
     }
 
-    /// Returns whether the instance's deletion is blocked only by instances in `chunk`.
+    /// Returns whether the instance can be appended to the batch of deletes `chunk`: only its
+    /// dependents block its deletion, and all of them are in `chunk`.
     pub fn can_join_delete_chunk(
         &self,
         instance: InstanceId,
@@ -118,7 +121,8 @@ impl ReferenceModel<'_> {
         })
     }
 
-    /// Returns the undo records that remain from expired revisions.
+    /// Returns the stack and revision of each undo row (rollback data) that is still stored
+    /// although its revision has expired.
     pub fn expired_undo_records(&self) -> impl Iterator<Item = (StackId, Revision)> {
         self.rows.keys().filter_map(|key| match key {
             RowKey::Undo(stack, revision, _)
@@ -130,7 +134,9 @@ impl ReferenceModel<'_> {
         })
     }
 
-    /// Returns whether queued work needs another `Advance` entry.
+    /// Returns whether the leader should propose an `Advance` entry, which continues work that
+    /// spans several entries: queued stack changes, forgetting a host, or removing expired rollback
+    /// data.
     pub fn wants_advance(&self) -> bool {
         self.stacks.values().any(|row| has_pending_changes(row))
             || !self.forgetting.is_empty()
@@ -224,7 +230,8 @@ impl ReferenceModel<'_> {
 
     /// Returns whether an action is running, or can start now or after a delay.
     pub fn can_progress(&self, stack: StackId) -> bool {
-        // A deleted stack still makes progress while its history is being removed.
+        // Deleting a stack includes removing its rollback data in the background, which counts as
+        // progress.
         if self.stacks[&stack].deleting && self.expired_undo_records().any(|(of, _)| of == stack) {
             return true;
         }

@@ -9,12 +9,12 @@ use crate::rng::SimRng;
 use crate::sim::Sim;
 
 impl Sim {
-    /// Proposes a chunk that consists of the valid update `first` and updates to a chain of its
-    /// dependents. Returns `false` if nothing was proposed.
+    /// Proposes a batch of updates for one engine: the valid update `first`, followed by updates to
+    /// a chain of its dependents. Returns `false` if nothing was proposed.
     ///
-    /// The chain is either suggested by the state machine or chosen at random. A suggested chain
-    /// must be accepted. A random chain may be rejected from any step on, and the invariants check
-    /// the accepted steps.
+    /// If the state machine suggested the chain, it must accept the whole batch. If the chain was
+    /// chosen at random, the state machine may accept only a prefix, which the invariant checks
+    /// then verify.
     pub(super) fn assign_chain(
         &mut self,
         first: &AssignItem,
@@ -74,7 +74,8 @@ impl Sim {
         Ok(true)
     }
 
-    /// Lets a chunk run partway, and then restarts its engine or revises the stack.
+    /// Interrupts a batch of dependent updates. Runs a random number of engine steps, then either
+    /// crashes and restarts `engine`, or submits another stack change.
     fn interrupt_chain(&mut self, engine: EngineRef, rng: &mut SimRng) -> Result<(), Violation> {
         for _ in 0..rng.below(20) {
             self.engine_step(rng)?;
@@ -91,8 +92,9 @@ impl Sim {
         self.register(at)
     }
 
-    /// Updates the coverage counters for the followers whose assignment `kind` is about to end. A
-    /// follower is an update that runs after an earlier update in the same chunk.
+    /// Updates the coverage counters if the command `kind` ends the assignment of a follower
+    /// update. Here, a follower is an update that is queued behind another update in the same
+    /// batch, not a Raft follower.
     pub(super) fn record_follower_coverage(&mut self, kind: &CommandKind) {
         let machine = self.machine.state();
         let is_follower =

@@ -134,7 +134,8 @@ impl Sim {
         for (at, name) in overdue {
             self.coverage.record("an engine is expired");
             self.propose(CommandKind::ExpireEngine(name))?;
-            // An engine that is still running notices the expiry and aborts its calls.
+            // If the engine is still running, it notices that its lease has expired and aborts its
+            // provider calls. Simulate this as a crash.
             if self.engines[at].registration == Some(name) {
                 let reports = self.with_engine(at, true, |engine, env, _| engine.crash(env, rng));
                 self.pending_reports.extend(reports);

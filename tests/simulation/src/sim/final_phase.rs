@@ -45,8 +45,8 @@ impl Sim {
         let mut rng = SimRng::new(seed ^ 0xf1a1);
         let mut rounds = 0;
         if rng.percent(50) {
-            // Run until quiescent first, so that the remaining late calls take effect only after
-            // all results have been applied.
+            // In half of the runs, let the cluster finish all its work first. The delayed provider
+            // calls below then take effect after every result has been applied.
             self.run_until_quiescent(&mut rng, &mut rounds)?;
         }
         self.faults.overrun = overrun;
@@ -54,8 +54,8 @@ impl Sim {
             self.execute_late_call(&mut rng);
         }
         self.delayed.clear();
-        // In half of the histories, no operator resets failures, so automatic retries alone must
-        // converge.
+        // In half of the runs, the simulated operator does not retry failed resources. The stacks
+        // must then converge through Anneal's automatic retries alone.
         let rely_on_retries = self.reference().level > 0 && SimRng::new(seed ^ 0x9a71).percent(50);
         let mut attempts = 0;
         loop {
@@ -130,8 +130,8 @@ impl Sim {
         Ok(progressed)
     }
 
-    /// Returns whether the engine must register again because its lease is not live or its
-    /// incarnation is outdated.
+    /// Returns whether the engine at index `at` must register, because the cluster has no live
+    /// lease for it or has a different registration on record.
     fn needs_registration(&self, at: usize) -> bool {
         let model = self.reference();
         let engine = &self.engines[at];
@@ -454,8 +454,9 @@ impl Sim {
         self.compare_with_world(&model, &exempt)
     }
 
-    /// Returns the resources that are exempt from converging: those with a valid reason not to, and
-    /// all resources that they block.
+    /// Returns the resources that need not converge by the end of the run. A resource is exempt if
+    /// it is protected, its stack is stopped, its object name is taken, or its dependencies are on
+    /// different hosts. Resources that wait for an exempt resource are exempt too.
     fn exempt_resources(&self, model: &ReferenceModel) -> BTreeSet<ResourceId> {
         let mut exempt: BTreeSet<ResourceId> = BTreeSet::new();
         for (id, row) in &model.resources {
@@ -508,8 +509,8 @@ impl Sim {
                 })
             });
         let name = match model.apply_obstacle(id) {
-            // Deposed instances are not refreshed, so the name stays reserved even if the object is
-            // gone.
+            // The resource needs a name that the replaced instance `holder` still has. Drift checks
+            // skip replaced instances, so the name stays reserved even if the object is gone.
             Some(Obstacle::NameHeld(holder)) => exempt.contains(&model.instances[&holder].resource),
             _ => false,
         };

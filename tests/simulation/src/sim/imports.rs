@@ -103,9 +103,9 @@ impl Sim {
     }
 }
 
-/// Returns whether the resource has no object, or has an `Unknown` instance that can be probed.
-/// Instances that cannot be probed are excluded, because the state machine has to trust what the
-/// operator says about them.
+/// Returns whether the resource is a candidate for an import: it has no object, or its state is
+/// unknown but can be probed. An unknown instance that cannot be probed is excluded, because the
+/// state machine could not verify the operator's claim about it.
 fn may_lack_object(model: &ReferenceModel<'_>, id: ResourceId) -> bool {
     let in_doubt = model.current.get(&id).is_some_and(|current| {
         model.instances[current].observed == ObservedState::Unknown

@@ -8,7 +8,8 @@ use crate::sim::Sim;
 use crate::world::{CallKind, CallResponse};
 
 impl Sim {
-    /// Takes a random abandoned call and either executes or drops it.
+    /// Picks a random provider call whose engine has stopped waiting for it, and either lets the
+    /// call take effect now or drops it.
     pub fn execute_late_call(&mut self, rng: &mut SimRng) {
         if self.late_calls.is_empty() {
             return;
@@ -21,8 +22,8 @@ impl Sim {
             call.not_after_ms = call.not_after_ms.max(self.now_ms);
         }
         if self.now_ms > call.not_after_ms {
-            // Only a create may run past its deadline, because a late report can still identify the
-            // object that it leaves behind.
+            // The call's deadline has passed, so normally drop the call. Only a create may still
+            // run: the engine's late report can give the cluster the id of the extra object.
             let capabilities = &self.world.kinds[call.kind];
             let possible =
                 call.verb == CallKind::Create && !capabilities.fences && !capabilities.id_is_name;

@@ -1,8 +1,9 @@
-//! A simulated leader that picks work and engines at random, builds chunks, and checks that the
-//! state machine accepts all valid assignments and no others.
+//! A simulated leader that assigns random actions to random engines, singly or in batches. Some
+//! assignments are deliberately invalid, to check that the state machine accepts exactly the valid
+//! assignments.
 //!
-//! Work is selected using the reference model, never the state machine's ready lists. Some
-//! proposals are deliberately invalid.
+//! The leader finds ready actions through the reference model, and never through the indexes of the
+//! state machine under test.
 
 use std::collections::BTreeSet;
 
@@ -142,7 +143,8 @@ impl Sim {
         }
     }
 
-    /// Builds a chunk that starts with `first`.
+    /// Builds a chunk, a batch of assignments that one engine runs in dependency order, starting
+    /// with `first`. Returns an empty list if `first` cannot be part of a chunk.
     fn build_chunk(&self, first: &AssignItem, rng: &mut SimRng) -> Vec<AssignItem> {
         let model = self.reference();
         let engine = model.engines[&first.engine.member];
@@ -203,8 +205,8 @@ impl Sim {
     }
 }
 
-/// Picks a dependent that has no instance yet and whose unsettled dependencies are all in the
-/// chunk.
+/// Picks the next resource to add to a chunk (an ordered batch) of creates. The resource must have
+/// no instance yet, and each of its dependencies must be settled or already in the chunk.
 fn next_to_create(
     model: &ReferenceModel,
     in_chunk: &BTreeSet<ResourceId>,
@@ -243,7 +245,8 @@ fn next_to_create(
     rng.pick(&fits).copied().filter(|_| rng.percent(85))
 }
 
-/// Picks an obsolete instance whose dependents are all in the chunk.
+/// Picks the next instance to add to a chunk (an ordered batch) of deletes. The instance must be
+/// due for deletion, and all its dependents must already be in the chunk.
 fn next_to_delete(
     model: &ReferenceModel,
     in_chunk: &BTreeSet<InstanceId>,

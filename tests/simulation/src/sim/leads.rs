@@ -14,7 +14,8 @@ use crate::invariants::{Violation, violated};
 use crate::rng::SimRng;
 use crate::sim::Sim;
 
-/// A dispatcher and its uncommitted proposals.
+/// The dispatcher under test, and the assignments that it has proposed but that are not committed
+/// yet.
 pub struct DispatcherState {
     pub dispatcher: Box<dyn SimDispatcher>,
     /// Proposed but uncommitted batches, oldest first.
@@ -26,12 +27,13 @@ const MAX_PENDING_BATCHES: usize = 3;
 /// Minimum amount by which each wait advances the clock. The final phase has a limited number of
 /// rounds, so each wait must make significant progress.
 const MIN_WAIT_MS: u64 = 200;
-/// Maximum number of consecutive batches with no other activity. This is far more than any history
-/// needs.
+/// Maximum number of assignment batches that the dispatcher may propose in a row while nothing else
+/// happens. Correct runs stay far below this limit.
 const MAX_BATCHES: usize = 1_000;
 
 impl Sim {
-    /// Performs a random leader step: decides a batch, commits a batch, or elects a new leader.
+    /// Performs a random step of the leader: proposes a batch of assignments, commits the oldest
+    /// proposed batch, or does both. Occasionally elects a new leader instead.
     pub(super) fn leader_step(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         if rng.percent(3) {
             return self.elect(rng);
@@ -77,8 +79,9 @@ impl Sim {
             .expect("the history should have an external dispatcher")
     }
 
-    /// Asks the dispatcher for a batch and checks that each single assignment and each chunk would
-    /// be accepted if committed immediately.
+    /// Asks the dispatcher for a batch of assignments, and checks with a dry run that the state
+    /// machine would accept them now. Each assignment is checked separately, except that the
+    /// assignments of a chunk are checked together. Returns `false` if the batch is empty.
     fn decide(&mut self) -> Result<bool, Violation> {
         let now_ms = self.now_ms;
         let leader = self
@@ -140,8 +143,9 @@ impl Sim {
         Ok(())
     }
 
-    /// Elects a new leader. A random prefix of the pending batches is committed, but neither the
-    /// old nor the new dispatcher sees the results.
+    /// Simulates a leader change. A random prefix of the old leader's uncommitted assignment
+    /// batches is committed, and the rest are lost. Neither the old nor the new dispatcher receives
+    /// the results.
     fn elect(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         self.coverage.record("another leader takes over");
         self.trace(|| "a new leader is elected".into());
@@ -159,7 +163,7 @@ impl Sim {
     }
 }
 
-/// Groups `items` into single assignments and chunks.
+/// Groups assignments by chunk. An assignment that belongs to no chunk forms a group of its own.
 fn units(items: &[AssignItem]) -> Vec<Vec<AssignItem>> {
     let mut units: Vec<Vec<AssignItem>> = Vec::new();
     for item in items {

@@ -84,8 +84,9 @@ impl Sim {
         Ok(())
     }
 
-    /// Checks that the last action on each stack has finished once the cluster is quiescent. Drift
-    /// checks and paused stacks are exempt, because they wait for external input.
+    /// Checks that each stack's last stack-level operation (`last_action`) has a result once the
+    /// cluster is idle. Drift checks and paused stacks are skipped, because they wait for external
+    /// input.
     pub fn check_actions(&self) -> Result<(), Violation> {
         let model = self.reference();
         for (id, row) in model.stacks.iter().filter(|(_, row)| row.owns_name) {

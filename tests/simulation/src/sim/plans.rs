@@ -107,7 +107,8 @@ impl Sim {
         }
     }
 
-    /// Returns whether the cluster accepts plans that dictate actions.
+    /// Returns whether this run may submit plans that specify which actions to take. Both the
+    /// simulation's configuration and the cluster's feature level must allow such plans.
     pub(super) fn dictates_actions(&self) -> bool {
         self.config.dictated_actions && self.reference().level >= Feature::Configurations.since()
     }

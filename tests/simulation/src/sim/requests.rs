@@ -26,8 +26,9 @@ impl ResourceLimitCheck {
     fn check(&self, sent: &SentRequest) -> Result<(), Violation> {
         let outcome = &sent.outcome;
         let exceeds_limit = self.after > self.before && self.after > self.limit;
-        // If a part of a staged change is rejected, the rejection reports the resource count up to
-        // that part. A rejected commit reports the final count.
+        // A large change is sent in parts, followed by a commit. If a part is rejected, the error
+        // counts only the resources received so far. If the commit is rejected, the error has the
+        // final count.
         let is_part = matches!(sent.kind, CommandKind::StagePart(_));
         let counted = |count| match is_part {
             true => count > self.limit && count <= self.after,
@@ -238,7 +239,8 @@ impl Sim {
                         | Rejection::RequestTooOld { .. }
                 )
         );
-        // The outcome of a staged part is not persisted, unlike the outcome of the commit.
+        // Do not resend a part of a multi-entry change. The state machine stores an outcome only
+        // for the final commit, so it has no outcome to repeat for a part.
         let is_persisted = !matches!(sent.kind, CommandKind::StagePart(_));
         let fresh = self.wall_ms() < sent.wall_ms + 30_000;
         if !is_final || !is_persisted || !fresh {
@@ -299,8 +301,8 @@ impl Sim {
         }
     }
 
-    /// Simulates an operator who supplies the true state of an `Unknown` instance. Does nothing
-    /// while a late call can still take effect.
+    /// Simulates an operator who tells the cluster whether the object of an `Unknown` instance
+    /// exists. Does nothing while a delayed provider call could still change the answer.
     pub fn resolve(&mut self, instance: InstanceId) -> Result<(), Violation> {
         let model = self.reference();
         let row = model.instances[&instance];
@@ -314,8 +316,8 @@ impl Sim {
         {
             return Ok(());
         }
-        // Pick an object that has this instance's ownership tag, skipping objects that another
-        // instance with the same tag already tracks.
+        // Find this instance's object by its ownership tag. Several instances can share a tag, so
+        // skip objects that are already recorded for another instance.
         let tracked_elsewhere = |physical: &anneal_statemachine::id::Text| {
             model.instances.iter().any(|(other, row)| {
                 *other != instance

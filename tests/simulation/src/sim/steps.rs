@@ -41,11 +41,12 @@ pub enum StepKind {
     Tamper,
     /// A background drift check runs.
     Observe,
-    /// An abandoned call takes effect.
+    /// A provider call takes effect after its engine has stopped waiting for the response.
     LateCall,
     /// A previous leader's proposal is committed.
     Delayed,
-    /// The second state machine is reloaded from the rows.
+    /// The twin state machine is rebuilt from the persisted rows, as after a restart. The twin must
+    /// keep producing the same results as the primary state machine.
     Reload,
     /// Old requests or revisions expire, a member id is allocated, or access control changes.
     Housekeeping,
@@ -236,8 +237,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Checks that once an engine has registered again, a delayed expiry of its previous
-    /// incarnation is rejected.
+    /// Checks that a delayed `ExpireEngine` for the registration `earlier` is rejected once the
+    /// engine has registered again.
     fn check_late_expiry(&self, earlier: EngineRef) -> Result<(), Violation> {
         let expiry = self.command(CommandKind::ExpireEngine(earlier));
         let mut machine = self.machine.state().clone();
@@ -280,7 +281,8 @@ impl Sim {
         Ok(fired)
     }
 
-    /// Checks that an automatic rollback is rejected when no rollback is due.
+    /// Proposes an automatic rollback for a stack that is not waiting for a rollback, and checks
+    /// that the state machine rejects the proposal.
     pub fn propose_undue_rollback(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         let Some(stack) = self.random_stack(rng) else {
             return Ok(());
@@ -327,8 +329,8 @@ impl Sim {
             );
         }
         self.coverage.record("a stack is rolled back automatically");
-        // A new leader would propose the same rollback under a new request id. The duplicate must
-        // be rejected.
+        // Propose the same rollback again with a new request id, as a newly elected leader might.
+        // The state machine must reject the duplicate.
         let CommandKind::ChangeStack(mut again) = again else {
             unreachable!("a rollback is always a `ChangeStack` command")
         };
@@ -428,7 +430,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Renews the leases of running engines, unless their expiry is already due.
+    /// Renews the lease of each running engine, except for a random 5% whose heartbeat is lost. A
+    /// lease that ended more than `MARGIN_MS` ago cannot be renewed.
     pub fn heartbeats(&mut self, rng: &mut SimRng) {
         let now_ms = self.now_ms;
         for engine in &mut self.engines {

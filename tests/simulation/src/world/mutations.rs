@@ -94,8 +94,8 @@ impl World {
             tag: call.instance,
             content: content.clone(),
             created_at_ms: now_ms,
-            // Record no dependencies for a call that overran its deadline, because they may have
-            // been legitimately deleted by now.
+            // If the create took effect after its deadline, the cluster may already have deleted
+            // the object's dependencies. That is not a violation, so record no dependencies.
             dependencies: match self.overrun.contains(&call.instance) {
                 true => BTreeSet::new(),
                 false => call.dependencies.clone(),

@@ -15,7 +15,8 @@ use super::{
 };
 use crate::small_disk::copy_all;
 
-/// Number of entries that the member acknowledges after its directory is copied.
+/// Number of log entries that the member must acknowledge after its data directory is copied.
+/// Restoring the copy then loses these entries.
 const ENTRIES: u64 = 20;
 
 /// Time limit for writing [`ENTRIES`] entries under continuous load.

@@ -81,7 +81,8 @@ impl Run {
         self.command(&["cluster", "backup", &file]).await?;
         let known_until_ns = now_ns();
         self.command(&["cluster", "inspect", &file]).await?;
-        // Writes acknowledged from here on are not in the backup.
+        // Let the clients make more writes. These writes are not in the backup, so the restore
+        // loses them.
         self.await_progress().await;
         self.hold(hold).await;
         self.archive_before_disaster().await;
@@ -120,8 +121,8 @@ impl Run {
     /// Such calls outlive their engines, and would otherwise be attributed to the next cluster.
     async fn await_provider_calls(&self) -> u64 {
         let began = Instant::now();
-        // Require several idle polls in a row, because a call that is still in transit has no
-        // record file yet.
+        // `is_busy` detects a provider call by its record file, which does not exist while the call
+        // is still in transit. So require several idle polls in a row.
         let mut quiet = 0;
         while quiet < IDLE_POLLS && began.elapsed() < HANG_GUARD {
             sleep(POLL_INTERVAL).await;

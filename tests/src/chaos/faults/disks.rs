@@ -102,9 +102,11 @@ impl Run {
         ))
     }
 
-    /// Counts the failpoint sleeps in a member's log.
+    /// Returns how many disk flushes the failpoint has delayed, according to the member's log
+    /// output.
     fn count_flush_delays(&self, chosen: usize) -> usize {
-        // The pattern matches both "sleeping" and "sleeps", which members logged before 0.2.0.
+        // Match the prefix "sleep": current members log "sleeping", and members before 0.2.0 log
+        // "sleeps".
         let pattern = format!("failpoint {FLUSH}: sleep");
         self.cluster.members[chosen].log().matches(&pattern).count()
     }

@@ -38,8 +38,8 @@ impl Run {
     /// Removes or changes random objects, and returns how many.
     async fn tamper(&mut self) -> Result<u32, Failure> {
         let mut inventory = self.cloud.inventory().await?;
-        // Skip the witness stacks of `lies.rs`. Each must keep an action waiting for approval, and
-        // removing one of its objects would end that wait.
+        // Skip the stacks that `lies.rs` creates. They test that an action keeps waiting for
+        // approval, and removing one of their objects would end that wait.
         inventory.retain(|object| !object.body.stack.starts_with(WITNESS_PREFIX));
         let mut done = 0;
         for _ in 0..MAX_OBJECTS {

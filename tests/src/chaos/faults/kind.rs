@@ -34,7 +34,8 @@ pub enum Requirement {
     Failpoints,
     /// Disks that can be corrupted and filled, which requires root.
     Disks,
-    /// The released build, in addition to the current build.
+    /// The binary of the previous release, so that members can switch between that release and the
+    /// current build.
     Released,
     /// A cluster that starts at the current feature level.
     CurrentLevel,

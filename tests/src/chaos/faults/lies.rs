@@ -24,7 +24,7 @@ use super::{
 };
 use crate::cloud::{CallEffect, JournalEvent};
 
-/// Prefix of the names of witness stacks.
+/// Name prefix of the stacks that this module's faults create. See `Witness`.
 pub(super) const WITNESS_PREFIX: &str = "witness-";
 
 /// Names of the resources whose objects are all reported missing at once. Their number exceeds the
@@ -37,11 +37,13 @@ enum Lie {
     NotFound,
     /// The cloud reports every object of the stack as missing.
     MassNotFound,
-    /// The Terraform provider forgets an immutable attribute, so every plan requires a replacement.
+    /// The Terraform provider omits an immutable attribute from the object's state. The attribute
+    /// then always appears changed, so every plan replaces the object.
     AlwaysReplace,
 }
 
-/// A stack about which a provider is lying.
+/// A dedicated stack for whose objects a provider reports false state. Anneal must not destroy any
+/// of these objects without approval.
 #[derive(Debug)]
 pub(in crate::chaos) struct Witness {
     name: StackName,
@@ -88,7 +90,8 @@ impl Lie {
         }
     }
 
-    /// Returns the action that Anneal must hold, as named by `ListHeld`.
+    /// Returns the action that must end up waiting for approval because of this false report, as
+    /// named by the `ListHeld` RPC.
     fn held_action(self) -> &'static str {
         match self {
             Self::NotFound | Self::AlwaysReplace => "replace",
@@ -140,8 +143,8 @@ impl Run {
         synced.await.map(drop).map_err(describe)
     }
 
-    /// Checks the stack for drift until the expected action is held, and returns the number of such
-    /// actions.
+    /// Runs drift checks until the action that the false report provokes is waiting for approval.
+    /// Returns the number of such actions.
     async fn await_hold(&self, witness: &mut Witness) -> Result<u64, Failure> {
         let (began, expected) = (Instant::now(), witness.lie.held_action());
         loop {
@@ -158,21 +161,22 @@ impl Run {
                 count => return Ok(count as u64),
             }
             self.hide_objects(witness).await?;
-            // Call faults can make the check fail. The next poll then repeats the check.
+            // Trigger a drift check, so that Anneal sees the false state. Injected cloud errors can
+            // make the check fail, in which case the next iteration repeats it.
             let _ = self.client.check(&RequestId::fresh(), &witness.name).await;
             sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
-    /// Makes the cloud report objects of the witness stack as missing. `witness.lie` determines
-    /// which.
+    /// Makes the cloud falsely report objects of the `witness` stack as missing. Depending on
+    /// `witness.lie`, hides only `base`, every object, or no object.
     async fn hide_objects(&self, witness: &mut Witness) -> Result<(), String> {
         for object in self.cloud.inventory().await? {
             let is_denied = match witness.lie {
                 Lie::NotFound => object.body.name == "base" && witness.hidden.is_empty(),
-                // Anneal recreates missing objects until enough have vanished to require approval.
-                // Hide the recreated objects too, so that this threshold is reached even if drift
-                // checks run slowly.
+                // Anneal asks for approval only once enough objects have vanished. Slow drift
+                // checks may let it recreate the first few before that threshold is reached, so
+                // hide the recreated objects too.
                 Lie::MassNotFound => true,
                 Lie::AlwaysReplace => false,
             };
@@ -184,8 +188,9 @@ impl Run {
         Ok(())
     }
 
-    /// Returns an error if an object of the witness stack has been deleted. This lets the caller
-    /// fail early, instead of waiting for a held action that may never appear.
+    /// Returns an error if the cloud's journal shows that an object of `witness` was deleted. The
+    /// caller expects that deletion to wait for approval, and can use this check to fail early
+    /// instead of timing out.
     fn ensure_no_deletion(&self, witness: &Witness) -> Result<(), Failure> {
         let mut own = BTreeSet::new();
         for record in self.cloud.journal()? {
@@ -238,8 +243,8 @@ impl Run {
         let gone = self.await_stacks(Situation::Routine, |stack| stack.name == *name);
         let describe = |pending| Failure::Product(format!("not deleted: {pending}"));
         gone.await.map_err(describe)?;
-        // Remove the hidden objects directly. Anneal stopped tracking the ones that it recreated,
-        // so deleting the stack has left them behind.
+        // Delete the objects that the cloud falsely reported as missing. Anneal forgot each such
+        // object when it created a new one, so deleting the stack left the originals behind.
         for id in &witness.hidden {
             self.cloud.remove(id).await?;
         }

@@ -140,7 +140,8 @@ impl Run {
             self.confirm_isolation(&member_info, &minority).await
         } else {
             self.hold(self.settings.lease_expiry_wait() + hold).await;
-            // The majority must have a leader, which may have changed in the meantime.
+            // Check that the majority side of the partition has a leader. That leader need not be
+            // the same member as before.
             self.leader()
                 .await
                 .map(|_| "the majority has a leader".to_owned())
@@ -181,7 +182,8 @@ impl Run {
             return Err(format!("member {id} still responds to clients").into());
         }
         self.hold(self.settings.lease_expiry_wait() + hold).await;
-        // This request goes through the other members, which can still reach the leader.
+        // Find out who leads now. The client cannot reach `chosen`, but the other members can, so
+        // this request succeeds through them.
         let led_by = self.leader().await;
         self.network()?.heal_to_clients(chosen)?;
         let led_by = self.member_info(led_by?).await?.id;

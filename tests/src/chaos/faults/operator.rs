@@ -84,7 +84,8 @@ impl Run {
         let mut replace = vec!["cluster", "replace", &id, "--within", &within];
         let new;
         if self.settings.learners > 0 {
-            // Without `--by`, an existing learner could be mistaken for the new member.
+            // Name the new member explicitly with `--by`. Otherwise, `cluster replace` could pick
+            // one of the existing learners.
             new = self.await_replacement(old, chosen).await?.to_string();
             replace.extend(["--by", &new]);
         }

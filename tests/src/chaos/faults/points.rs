@@ -20,11 +20,11 @@ use super::{
 enum Trigger {
     /// Client load, regardless of the member's role.
     Load,
-    /// Client load while the member is the leader.
+    /// The member handles client requests as the leader.
     Lead,
     /// The member's election as leader.
     Elect,
-    /// Another member starts and registers while this member is the leader.
+    /// The member is the leader while another member starts up and registers its engine.
     Register,
     /// The member receives a checkpoint, because the log entries that it missed while down have
     /// been purged.
@@ -228,7 +228,8 @@ impl Run {
             member: member.id,
             ..Default::default()
         };
-        // The transfer fails until a restarted member has caught up. A later poll retries.
+        // Ignore errors. A member that has just restarted cannot become leader until it has caught
+        // up, and a later poll repeats the request.
         let _ = self.client.transfer_leader(request).await;
         false
     }
@@ -266,7 +267,8 @@ impl Run {
                     && let Ok(status) = client.cluster_status(true).await
                     && status.last_log_index >= purged_index
                 {
-                    // The member caught up from the log, which had not been purged yet.
+                    // The member caught up from log entries that had not been purged yet, so no
+                    // checkpoint was sent. Try again.
                     break;
                 }
                 sleep(POLL_INTERVAL).await;

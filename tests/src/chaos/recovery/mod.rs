@@ -49,7 +49,8 @@ pub(crate) struct Loss {
     pub(crate) at_us: u64,
     /// Whether the member was the leader.
     pub(crate) led: bool,
-    /// The largest log index of any survivor at the time of the loss.
+    /// The highest log index on any remaining member when this member was lost. Assignments with a
+    /// higher index were committed after the loss.
     pub(crate) floor: u64,
     /// The actions that the member had in flight.
     pub(crate) held: Vec<InterruptedAction>,
@@ -79,9 +80,11 @@ pub(crate) struct Observation {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RecoveryState {
-    /// Still assigned to the lost member, whose lease has not expired.
+    /// The action is still assigned to the lost member, because that member's lease has not expired
+    /// yet.
     Held,
-    /// The instance's state is unknown, and the cluster should now probe it.
+    /// The interrupted action left the object in an unknown state. The cluster should now assign a
+    /// probe to read the actual state.
     Owed,
     /// The action was reassigned to an engine.
     Acted {
@@ -104,9 +107,11 @@ pub(crate) enum WaitReason {
     BackingOff,
     /// A dependency's state is also unknown and must be probed first.
     LookOrder,
-    /// The create will be resent under the same idempotency key once the dependencies are settled.
+    /// An interrupted create is waiting for the resource's dependencies to settle. The create will
+    /// then be resent with the same idempotency key.
     Requires,
-    /// The instance was probed, but the lost member's call could still take effect.
+    /// The object's state has been read, but is not final: the lost member's provider call could
+    /// still take effect.
     LateEffect,
     /// The resource is on hold until an operator resolves it.
     OnHold,
@@ -128,15 +133,18 @@ impl WaitReason {
 /// The final classification of an interrupted action.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum RecoveryOutcome {
-    /// Reassigned after this many milliseconds, with no valid reason to wait.
+    /// The action was reassigned this many milliseconds after the member was lost. No `WaitReason`
+    /// delayed the reassignment.
     Recovered(u64),
-    /// Reassigned after this many milliseconds, having waited for a valid reason.
+    /// The action had to wait for the given reason, and was reassigned this many milliseconds after
+    /// the member was lost.
     Delayed(WaitReason, u64),
-    /// The lost member's result arrived before the loss or before its lease expired.
+    /// The action needed no recovery. Its result reached the cluster before the member was lost, or
+    /// at least before the member's lease expired.
     Reported,
-    /// Never reassigned within the tracking period, although recovery was due.
+    /// The action had no reason to wait, but was still not reassigned when tracking timed out.
     Never,
-    /// Tracking ended before the action could be classified.
+    /// The harness stopped tracking the action before its outcome was known.
     Unwatched,
 }
 

@@ -26,13 +26,15 @@ const LOCAL: Read = Read {
     show_secrets: false,
 };
 
-/// The survivor with the highest applied index, and the last index of the longest surviving log.
+/// A client for the most up-to-date member that remains after another member is lost. `log_end` is
+/// the highest log index on any remaining member.
 pub(crate) struct Survivor {
     pub(crate) client: Client,
     pub(crate) log_end: u64,
 }
 
-/// Queries all possible survivors and returns the most up-to-date member.
+/// Queries the members in `survivors`, skipping any that do not respond, and returns the member
+/// with the highest applied log index.
 pub(crate) async fn most_advanced(survivors: Vec<Client>) -> Result<Survivor, String> {
     let mut best: Option<(u64, Survivor)> = None;
     for client in survivors {
@@ -131,9 +133,10 @@ impl InterruptedAction {
     }
 }
 
-/// Derives an action's recovery state from its resource's status. `left` is set once the lost
-/// member's original assignment has ended. Any later assignment to that member counts as a
-/// reassignment.
+/// Derives the recovery state of an interrupted action from the status of its resource.
+///
+/// `lost` is the id of the lost member. `left` says whether that member's original assignment has
+/// already ended. If so, an assignment to the same member is new, and counts as a reassignment.
 fn recovery_state(
     instance: u64,
     row: Option<&v1::Resource>,

@@ -176,7 +176,8 @@ impl Settings {
         self.lease_ms
     }
 
-    /// Returns the time limit for committing the next assignment after the loss of a leader.
+    /// Returns how soon after losing its leader the cluster must assign work again, in
+    /// milliseconds.
     pub(in crate::chaos) fn leader_bound_ms(&self) -> u64 {
         self.election_max_ms() + SLACK_MS
     }

@@ -6,7 +6,8 @@ use crate::{
     cloud::JournalEvent,
 };
 
-/// Creates `o1` under token 5 and deletes the object under token 20. The delete arrives at 4 µs.
+/// Returns a journal in which `o1` is created with fencing token 5 and deleted with token 20. The
+/// delete call arrives at time 4 µs.
 fn journal() -> Vec<Record> {
     let builder = JournalBuilder::default().creates("i", "k", 5, "o1");
     builder.deletes("i", 20, "o1").build()

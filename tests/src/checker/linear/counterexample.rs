@@ -29,8 +29,8 @@ where
         return Vec::new();
     };
     let mut counterexample = until(history, at_ns, &is_read);
-    // Drop the oldest reads first: they are the least likely to matter, and each removal shortens
-    // the next search.
+    // Remove each read without which the history is still not linearizable. Start with the oldest
+    // reads, which are the least likely to matter. Each removal speeds up the next check.
     let mut position = 0;
     while position < counterexample.len() {
         if is_read(&counterexample[position].operation) {
@@ -46,7 +46,8 @@ where
     counterexample
 }
 
-/// Truncates the history to what clients had observed at `at_ns`.
+/// Returns the history as it was at time `at_ns`. Later calls are dropped, and writes that had not
+/// returned yet get an unknown outcome.
 fn until<O: Clone>(
     history: &[Entry<O>],
     at_ns: u64,

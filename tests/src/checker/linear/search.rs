@@ -46,8 +46,8 @@ impl PositionSet {
 /// A node of the search: the operations linearized so far, and the untried next steps.
 struct SearchNode<S> {
     done: PositionSet,
-    /// All operations before this index in call order are linearized, except those with unknown
-    /// outcomes.
+    /// The index in `Search::by_call` from which to look for remaining operations. Every earlier
+    /// operation is already linearized or has an unknown outcome.
     first: usize,
     candidates: Vec<(usize, S)>,
 }
@@ -102,8 +102,9 @@ impl<M: Model> Search<'_, M> {
         Linearizability::Illegal
     }
 
-    /// Linearizes the operations that leave the state unchanged, and computes the next steps.
-    /// Returns `None` if the linearization is complete.
+    /// Builds the search node for `state`. First adds to `done` every operation that can come next
+    /// and leaves the state unchanged, then lists the other operations that can come next. Returns
+    /// `None` if the linearization is complete.
     fn expand(
         &mut self,
         mut done: PositionSet,
@@ -184,8 +185,8 @@ impl<M: Model> Search<'_, M> {
                 no_ops.push(*position);
                 continue;
             }
-            // If an operation has an unknown outcome and leaves the state unchanged, treat it as if
-            // it never happened.
+            // An operation with an unknown outcome may be left out of the linearization. Applying
+            // it without changing the state is equivalent, so do not explore that branch.
             after.retain(|after| is_known || after != state);
             let candidates = if is_known {
                 &mut candidates
@@ -330,7 +331,8 @@ mod tests {
             history.push(known(at, at + 15, Wrote(n)));
             history.push(known(at + 16, at + 17, Read(n)));
         }
-        // A write with an unknown outcome takes effect long after it was sent.
+        // This read is legal because the first write with an unknown outcome, `Wrote(10_000)`, may
+        // take effect arbitrarily late.
         history.push(known(4_000, 4_001, Read(10_000)));
         assert!(is_legal(&history));
         history.push(known(4_002, 4_003, Read(10_001)));

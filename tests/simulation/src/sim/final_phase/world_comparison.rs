@@ -83,8 +83,8 @@ impl Sim {
                     || !self.world.is_unreported_duplicate(o)
             })
             .collect();
-        // Skip an instance that is marked unhealthy and waits for the stack's next change to
-        // replace it. While the mark is set, other drift is not recorded.
+        // Do not compare an object that an operator has marked as unhealthy. Anneal records no
+        // further drift for such an object, and replaces it only with the stack's next change.
         let is_marked = row.drift == Some(ReportedDrift::Marked);
         if is_marked || (row.drift.is_some() && drift == DriftPolicy::Report) {
             return Ok(());
@@ -120,8 +120,8 @@ impl Sim {
         for (id, row) in &model.instances {
             let exists =
                 row.traits.derived_id || self.world.objects_of(row.origin.0).next().is_some();
-            // Instances that await deletion are not refreshed, so an out-of-band removal goes
-            // unnoticed until the delete runs.
+            // Drift checks skip replaced instances that await deletion. If such an object was
+            // removed outside Anneal, the cluster still considers it present until the delete runs.
             let removed = row.role != Role::Current && self.world.is_missing_allowed(row.origin.0);
             let explained = row.drift.is_some() || model.is_protected(row.resource) || removed;
             if matches!(row.observed, ObservedState::Present { .. })
