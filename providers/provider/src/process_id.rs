@@ -44,8 +44,9 @@ impl ProcessId {
         let Some(pid) = Pid::from_raw(self.pid) else {
             return false;
         };
-        // A pidfd always refers to the same process, so verifying the start time after opening the
-        // pidfd avoids a race.
+        // Open a pidfd first, and only then verify the start time with `is_alive`. A pidfd always
+        // refers to the same process, so reuse of the pid after the check cannot redirect the
+        // signal.
         let Ok(handle) = pidfd_open(pid, PidfdFlags::empty()) else {
             return false;
         };
@@ -78,7 +79,8 @@ fn boot_id() -> String {
 /// The environment variable that tags a process with its instance id.
 pub(crate) const INSTANCE_VARIABLE: &str = "ANNEAL_INSTANCE_ID";
 
-/// The environment variable that identifies the record from which a process was started.
+/// The environment variable that tags a process with its record directory, where Anneal stores the
+/// process's configuration and state. The value comes from `record_name`.
 pub(crate) const RECORD_VARIABLE: &str = "ANNEAL_PROCESS_RECORD";
 
 /// The environment variable that, together with the instance id, identifies the processes of a
@@ -93,9 +95,11 @@ pub(crate) fn record_name(record: &Path) -> Option<String> {
     Some(format!("{}-{}", info.dev(), info.ino()))
 }
 
-/// Returns the processes tagged with `instance_id`, except processes started from a different
-/// record. An engine that runs on a copy of the host directory must not kill the original's
-/// processes.
+/// Returns the processes whose environment is tagged with `instance_id`.
+///
+/// Skips processes that were started from a record directory other than `record`. A copy of the
+/// host directory has the same instance ids, and an engine that runs on the copy must not kill the
+/// original's processes.
 pub(crate) fn tagged_processes(instance_id: &str, record: &Path) -> Vec<ProcessId> {
     let ours = record_name(record);
     let by_record = |variable: &[u8]| {
@@ -206,8 +210,8 @@ mod tests {
             .unwrap();
         let pid = i32::try_from(child.id()).unwrap();
         let found = loop {
-            // Retry, because the child still has the parent's environment between `fork` and
-            // `exec`.
+            // Poll until the child is found. Between `fork` and `exec`, the child still has the
+            // parent's environment, without the tags.
             let found = tagged_processes("test-tagged-7", records.path());
             if !found.is_empty() {
                 break found;

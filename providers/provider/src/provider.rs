@@ -199,7 +199,8 @@ pub trait Provider: Send + Sync {
         ))
     }
 
-    /// Returns the scope in which the physical id of an instance is unique. Must not block.
+    /// Returns the set of objects among which the instance's physical id is unique, so that equal
+    /// ids mean the same object. Defaults to all objects of the type. Must not block.
     fn id_scope(&self, _request: IdScopeRequest<'_>) -> IdScope {
         IdScope::Type
     }
@@ -222,8 +223,9 @@ pub trait Provider: Send + Sync {
         None
     }
 
-    /// Derives a key from an object's [exported data](Self::handed_on), to tell apart objects that
-    /// have the same type and id. Returns an empty string if the id alone is unique.
+    /// Returns a key that distinguishes objects with the same type and physical id. The key is
+    /// computed from the object's [exported data](Self::handed_on). Returns an empty string if the
+    /// id alone is unique.
     fn identity(&self, _known: &[u8]) -> String {
         String::new()
     }

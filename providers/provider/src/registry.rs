@@ -137,8 +137,8 @@ impl Registry {
             .map(|entry| &entry.provider.schemas()[entry.schema])
     }
 
-    /// Returns the capabilities that the engine advertises: all type names, plus [`HOSTS`] if a
-    /// plugin host is configured.
+    /// Returns the names that the engine advertises to show which resources it can manage: every
+    /// registered type name, plus the marker [`HOSTS`] if the engine can run provider plugins.
     pub fn offers(&self) -> Vec<String> {
         let hosts = self.hosts.as_ref().map(|_| HOSTS);
         let offers = self.type_names().chain(hosts);
@@ -152,8 +152,8 @@ impl Registry {
             .map(|entry| &entry.provider.schemas()[entry.schema])
     }
 
-    /// Returns the schemas of the types that templates may use, sorted by name. Includes the group
-    /// types, which have no provider.
+    /// Returns the schemas of the types that templates may use, sorted by name. Includes the
+    /// resource group types, although no provider is registered for them.
     pub fn listed(&self) -> impl Iterator<Item = &TypeSchema> {
         let own = self.schemas().filter(|schema| schema.name != NESTED);
         let all: BTreeMap<&str, &TypeSchema> = own

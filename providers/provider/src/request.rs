@@ -173,13 +173,14 @@ pub struct ContinueDeleteRequest<'a> {
     pub prior: Prior<'a>,
     /// All signals sent to the instance, oldest first.
     pub signals: &'a [Signal],
-    /// The servers in the instance's [`DEPLOYMENTS`](crate::agent::DEPLOYMENTS) attribute that do not
-    /// exist, and therefore cannot send a signal.
+    /// The servers that the instance deploys software to, but that do not exist and so can never
+    /// send a signal. The instance's [`DEPLOYMENTS`](crate::agent::DEPLOYMENTS) attribute lists all
+    /// target servers.
     pub missing_servers: &'a [String],
 }
 
 impl<'a> ContinueDeleteRequest<'a> {
-    /// Creates a request in which no server is missing.
+    /// Creates a request with an empty `missing_servers` list.
     pub fn new(type_name: &'a str, prior: Prior<'a>, signals: &'a [Signal]) -> Self {
         Self {
             type_name,
@@ -267,12 +268,13 @@ pub struct Aim<'a> {
     pub action: ActionKind,
     /// The properties that the call was applying. `None` if they can no longer be evaluated.
     pub properties: Option<&'a Values>,
-    /// The properties that are still known when `properties` is `None`.
+    /// A fallback for when the lost call's full `properties` can no longer be evaluated: the subset
+    /// that does not depend on other resources.
     pub certain: Option<PartialProperties<'a>>,
 }
 
 impl<'a> Aim<'a> {
-    /// Creates an aim without partial properties.
+    /// Describes a lost call by its action and properties. Leaves `certain` unset.
     pub fn new(action: ActionKind, properties: Option<&'a Values>) -> Self {
         Self {
             action,
@@ -321,10 +323,12 @@ pub enum Observed {
 pub struct Found {
     /// The current state of the object, with the observed attributes.
     pub made: ObjectState,
-    /// Whether the object matches the request's `aim`. If the request has none, the object is
-    /// compared with the last applied properties.
+    /// Whether the object is in the expected state. For a probe, that is the state that the lost
+    /// call was meant to produce (the request's `aim`). Without an `aim`, the object is compared
+    /// with the last applied properties.
     pub as_aimed: bool,
-    /// The properties that differ. Empty if `as_aimed` is set.
+    /// The properties whose actual values differ from the expected values. Empty if the object
+    /// matches, that is, if `as_aimed` is `true`.
     pub differences: Vec<PropertyDifference>,
 }
 

@@ -1,8 +1,9 @@
-//! The identity and credentials with which providers work for a namespace.
+//! Defines the sandbox: the Unix user, environment and secrets with which a namespace's provider
+//! calls run.
 //!
 //! A provider gets the sandbox of the running call from [`Sandbox::current`]. The sandbox is a
-//! task-local value, because `plan` and `validate` have no call context. A new task or thread does
-//! not inherit the sandbox, so pass a clone explicitly.
+//! task-local value, because `plan` and `validate` have no call context that could carry it. A new
+//! task or thread does not inherit the sandbox, so pass a clone explicitly.
 //!
 //! This module knows nothing about how policies and secrets are stored.
 
@@ -71,7 +72,8 @@ pub struct SandboxSettings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RunIdentity {
-    /// The member's user, without the member's environment.
+    /// The program ran as the member's own Unix user, but did not inherit the member's environment
+    /// variables.
     CleanEnvironment,
     User {
         uid: u32,
@@ -118,7 +120,8 @@ impl Sandbox {
         self.0.as_ref().map(|shared| &shared.settings)
     }
 
-    /// Returns the namespace, or `None` for the default sandbox.
+    /// Returns the name of the namespace. Returns `None` for the default sandbox, which is used by
+    /// namespaces that have neither a policy nor secrets.
     pub fn namespace(&self) -> Option<&str> {
         self.settings().map(|it| it.namespace.as_str())
     }
@@ -139,13 +142,16 @@ impl Sandbox {
         !self.has_user() && self.settings().is_none_or(|it| !it.deny_host_access)
     }
 
-    /// Returns whether the policy's rule `host-access` is `deny`, with or without a Unix user.
+    /// Returns `true` if the namespace's policy sets `host-access` to `deny`. Unlike
+    /// `allows_host_access`, the result does not depend on whether the namespace has its own Unix
+    /// user.
     pub fn is_confined(&self) -> bool {
         self.settings().is_some_and(|it| it.deny_host_access)
     }
 
-    /// Returns whether calls see the member's environment variables and cloud credentials. Under a
-    /// policy, the namespace's secrets replace them.
+    /// Returns whether provider calls see the member's environment variables and cloud credentials.
+    /// This requires host access. A namespace that has both a policy and secrets uses its secrets
+    /// instead of the member's environment.
     pub fn inherits_environment(&self) -> bool {
         self.allows_host_access() && (!self.has_policy() || self.secrets().is_empty())
     }
@@ -178,9 +184,11 @@ impl Sandbox {
         }
     }
 
-    /// Returns the identity under which the namespace's programs run, or `None` for the member's
-    /// own. An invalid user is not reported here, because no program can start with that user
-    /// anyway.
+    /// Returns the user and the kind of environment with which the namespace's programs run.
+    /// Returns `None` if they run with the member's own user and environment.
+    ///
+    /// A failure to resolve the namespace's user is ignored here, because no program can start with
+    /// that user anyway.
     pub(crate) fn identity(&self) -> Option<RunIdentity> {
         match self.user() {
             Ok(Some(&UnixUser { uid, gid, .. })) => Some(RunIdentity::User { uid, gid }),
@@ -234,7 +242,9 @@ impl Sandbox {
         }
     }
 
-    /// Reads a small file that a stack names. See [`open_file`](Self::open_file).
+    /// Reads a file whose path comes from a stack, with the permissions described at
+    /// [`open_file`](Self::open_file). Without host access, fails if the file exceeds
+    /// `FILE_MAX_BYTES`.
     pub fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
         if self.allows_host_access() {
             return fs::read(path);
@@ -248,7 +258,9 @@ impl Sandbox {
         }
     }
 
-    /// Adds [`SANDBOX_HEADER`] to the final headers of a request, if the namespace has a policy.
+    /// Adds [`SANDBOX_HEADER`] to an outgoing HTTP request if the namespace has a policy. The
+    /// header keeps a member that receives the request from authenticating it as the member's own
+    /// Unix user. Call this method after all other headers are set.
     pub fn mark_request(&self, headers: &mut HeaderMap) {
         if !self.has_policy() {
             return;
@@ -262,8 +274,9 @@ impl Sandbox {
             .remove(CONTENT_LENGTH)
             .is_some_and(|length| length == "0")
         {
-            // Keep an explicit length of 0, which is safe because the HTTP client then sends no
-            // body. In all other cases, the client computes the length itself.
+            // Put `Content-Length: 0` back. That value cannot smuggle a second request, because the
+            // HTTP client then sends no body. In all other cases, the client computes the length
+            // itself.
             headers.insert(CONTENT_LENGTH, 0.into());
         }
         headers.insert(SANDBOX_HEADER, HeaderValue::from_static("1"));

@@ -50,16 +50,19 @@ pub struct TypeSchema {
     /// Deleting or replacing such an object needs the operator's consent. Defaults to `true`. See
     /// also [`is_stateful`](Self::is_stateful).
     pub stateful: bool,
-    /// Selects the resources of this type that only read external data.
+    /// Determines which resources of this type only read external data, like Terraform data
+    /// sources, instead of managing an object.
     #[serde(skip_serializing_if = "ReadOnly::is_never")]
     pub read_only: ReadOnly,
     /// Whether a replacement may have the same name as the old object, such as a path, port or URL.
     /// Deleting the old object last would also destroy the new object, so the old object is deleted
     /// first unless the template overrides that.
     pub may_share_name: bool,
-    /// Whether the replacement policy defaults to `create_first` even for an object that is marked
-    /// for replacement. Set for objects that cannot be deleted while dependents use them, and that
-    /// never conflict with their replacement.
+    /// Whether a replacement is by default created before the old object is deleted
+    /// (`create_first`), even if the old object was explicitly marked for replacement.
+    ///
+    /// Set this flag if an object cannot be deleted while dependents use it, and if the old and the
+    /// new object can always coexist.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub creates_first: bool,
     /// The properties that attach something that only one object can use at a time, as `(list
@@ -86,13 +89,16 @@ pub struct TypeSchema {
     /// Whether a call can safely be cancelled at any point. If so, a running call is cancelled when
     /// the desired state changes.
     pub cancels_safely: bool,
-    /// Whether resources of this type exist only in Anneal's state, as values and waits do. All
-    /// other types without a [`source`](Self::source) act with the privileges of the user that runs
-    /// the engine.
+    /// Whether resources of this type exist only in Anneal's state, like `OS::Heat::Value` and wait
+    /// conditions.
+    ///
+    /// A built-in type (a type without a [`source`](Self::source)) that does not set this flag acts
+    /// with the privileges of the user that runs the engine.
     #[serde(skip)]
     pub has_no_outside: bool,
-    /// Whether external parties can signal resources of this type. Each resource exposes its token
-    /// as a value; see [`signal_token`](crate::signal_token()).
+    /// Whether external systems can send signals to resources of this type. The sender
+    /// authenticates with a token that the resource exposes among its values; see
+    /// [`signal_token`](crate::signal_token()).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_signals: bool,
     /// Whether resources of this type are replaced on every user-submitted stack update.
@@ -102,8 +108,9 @@ pub struct TypeSchema {
     /// types that have no external object to read, such as `OS::Heat::RandomString`.
     #[serde(skip)]
     pub known_elsewhere: bool,
-    /// Whether a resource may set `external_id` to any value. Without this flag, `external_id` is
-    /// rejected for types whose objects cannot be read by id.
+    /// Whether `external_id`, which points a resource at an existing object, may have any value for
+    /// this type. Without this flag, `external_id` is rejected if the provider cannot read objects
+    /// by id.
     #[serde(skip)]
     pub stands_for_any: bool,
     /// The name of a boolean property that marks an individual resource's calls as safe to cancel.
@@ -135,11 +142,11 @@ pub const TERRAFORM_PROPERTY: &str = "$terraform";
 /// * `network|network_id` selects whichever of the two properties is set.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
 pub struct ComesAfter {
-    /// The type of the resources to wait for.
+    /// The type of the resources that this resource implicitly depends on.
     pub type_name: String,
-    /// The selector for the value in this resource.
+    /// The property of this resource that must equal the other resource's `others` property.
     pub own: String,
-    /// The selector for the value in the other resource.
+    /// The property of the other resource that must equal this resource's `own` property.
     pub others: String,
 }
 
@@ -149,7 +156,7 @@ pub struct ComesAfter {
 pub enum Reference {
     /// The physical id.
     PhysicalId,
-    /// The value of this attribute.
+    /// `get_resource` returns the value of the attribute with this name.
     Attribute(String),
 }
 
@@ -163,9 +170,9 @@ pub enum Scope {
     HostBound,
     /// An instance is host-bound unless `property` equals `value`.
     HostBoundUnless {
-        /// The name of the property that selects the scope.
+        /// The name of the property that decides whether an instance is host-bound or cluster-wide.
         property: String,
-        /// The value that makes the instance cluster-wide.
+        /// If `property` has this value, engines on any host can manage the instance.
         value: String,
     },
 }
@@ -241,15 +248,15 @@ pub struct Capabilities {
     /// Whether the provider can read an object's state. If not, an operator must resolve an unknown
     /// outcome.
     pub looks: When,
-    /// Whether the provider can find an object when its create call was lost before returning an
-    /// id. If not, an operator must resolve such a create. Objects with a known id are still
-    /// probed.
+    /// Whether the provider can find an object without knowing its physical id, as is necessary
+    /// when the result of a create is lost. If not, an operator must state whether the object
+    /// exists. Probes of objects with a known id do not need this capability.
     pub finds: When,
     /// Whether physical ids are names. If so, a create fails with a conflict when the name is in
     /// use, and a delete only removes the instance's own object.
     pub named: bool,
-    /// Whether the physical id is derived from the instance id because no external object exists. A
-    /// create with an unknown outcome then counts as absent.
+    /// Whether the type has no external object, so that its physical id is computed from the
+    /// instance id. If the outcome of a create is unknown, such an instance is treated as absent.
     pub derived_id: bool,
     /// Whether a running action stops promptly when cancelled.
     pub cancellable: bool,

@@ -53,7 +53,8 @@ pub(crate) fn hide_script(program: &[String], environment: &[(String, String)]) 
     }
     let names: Vec<&str> = variables.iter().map(|(name, _)| name.as_str()).collect();
     let text: String = names.iter().map(|name| format!("${{{name}}}")).collect();
-    // The script starts on the first line, so that line numbers in errors stay correct.
+    // Separate `unset` from the script with `;` instead of a newline, so that the shell's error
+    // messages report the script's original line numbers.
     let evaluated = format!(
         "eval \"unset {}; {text}\" # {}",
         names.join(" "),
@@ -75,7 +76,8 @@ pub(crate) fn process_label(environment: &[(String, String)]) -> String {
     };
     let (stack, resource) = (variable("ANNEAL_STACK"), variable("ANNEAL_RESOURCE"));
     let label = format!("{stack}/{resource} {}", variable("ANNEAL_ACTION"));
-    // The label is used in a shell comment, which a newline would terminate.
+    // Replace control characters. The label is embedded in a shell comment, so any text after a
+    // newline would run as a command.
     label.trim_end().replace(char::is_control, "?")
 }
 

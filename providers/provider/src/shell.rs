@@ -28,7 +28,7 @@ pub struct ShellCommand {
 pub struct ShellExit {
     /// Describes an unsuccessful exit, as in `exited with status 1`.
     pub error: Option<String>,
-    /// The end of standard output and standard error, interleaved.
+    /// The last part of the command's output, with standard output and standard error interleaved.
     pub output: String,
     /// The names of the background processes that were killed when the command exited.
     pub killed: Vec<String>,

@@ -18,7 +18,8 @@ pub struct BuiltInProvisioners {
 }
 
 impl BuiltInProvisioners {
-    /// Local commands run under a guard process that is started from `companion`.
+    /// Creates the provisioner runner. `companion` is the executable of the guard, a helper process
+    /// that kills a `local-exec` command if the engine dies or loses its lease.
     pub fn new(companion: &Companion) -> Self {
         Self {
             companion: companion.clone(),

@@ -25,7 +25,8 @@ pub(crate) struct Provisioner {
 #[derive(Deserialize)]
 pub(crate) struct Block {
     body: String,
-    /// The resource name under which `body` references the provisioned object.
+    /// The name of the resource being provisioned. In `body`, a reference to this name means
+    /// Terraform's `self`.
     #[serde(rename = "self")]
     own_name: String,
     /// The attributes of other resources that `body` references, as resolved by the engine.

@@ -4,7 +4,7 @@
 /// must fit in a failure message.
 const OUTPUT_MAX_BYTES: usize = 2 * 1024;
 
-/// The end of a provisioner's output.
+/// A buffer that keeps the last `OUTPUT_MAX_BYTES` of a provisioner's output.
 #[derive(Default)]
 pub(crate) struct Transcript {
     tail: Vec<u8>,

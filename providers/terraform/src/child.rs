@@ -14,7 +14,8 @@ use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, comma
 
 /// How long a plugin may take to complete its handshake. Matches Terraform's plugin library.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum length of the temporary directory's path. A socket path has at most 107 bytes.
+/// Maximum path length of the temporary directory that holds plugin sockets. If the path is longer,
+/// `/tmp` is used instead, because a Unix socket path is limited to 107 bytes.
 const TEMP_DIR_MAX_BYTES: usize = 64;
 
 /// A plugin process that cannot outlive this process, even if this process is killed.
@@ -65,7 +66,8 @@ impl ChildPlugin {
         Ok(Self { process, client })
     }
 
-    /// Returns the client. Idempotency keys have no effect without a supervisor.
+    /// Returns the gRPC client for the plugin. Calls are not deduplicated by idempotency key,
+    /// because a plugin supervisor does that and this plugin has none.
     pub fn client(&self) -> &Client {
         &self.client
     }

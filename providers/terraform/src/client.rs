@@ -309,8 +309,8 @@ impl Client {
         self.query_outcome(AWAIT, key).await
     }
 
-    /// Returns the realm that was stored with the apply call for `key`. Returns `None` if the call
-    /// has not finished or its record cannot be read.
+    /// Returns the realm (region, project or account) that the apply call with this idempotency key
+    /// targeted. Returns `None` if the call has not finished or its stored response cannot be read.
     pub(crate) async fn realm_of(&self, key: &str) -> Result<Option<String>, CallError> {
         let request = KeyRequest {
             key: key.to_owned(),
@@ -520,7 +520,9 @@ fn call_error(status: Status) -> CallError {
         };
     }
     CallError::Gone {
-        // If the connection broke, the provider may already have received the request.
+        // The supervisor's `gone_marker` states whether the request reached the provider. Without a
+        // marker, the connection itself broke, so assume that the provider may have received the
+        // request.
         begun: gone_marker.is_none_or(|gone_marker| gone_marker == "begun"),
         message: match gone_marker {
             Some(_) => status.message().to_owned(),

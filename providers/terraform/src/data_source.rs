@@ -58,7 +58,8 @@ impl DataSource<'_> {
         }
     }
 
-    /// Repeats the last query. Reports the stored result if the last query is not known.
+    /// Runs the data source's query again with the last applied properties. If those properties are
+    /// not available, reports the stored attributes instead.
     pub(crate) async fn read(&self, prior: Prior<'_>) -> Result<Observed, Failure> {
         let object = match prior.properties {
             Some(properties) => self.query(properties).await?,
@@ -67,8 +68,9 @@ impl DataSource<'_> {
         Ok(Observed::present(object, Vec::new()))
     }
 
-    /// Reports the stored result after a lost call. A lost update counts as not applied, so that
-    /// the query is repeated.
+    /// Probes a data source after a lost call, by reporting its stored attributes without running
+    /// the query. A lost update is reported as not applied, so that the engine repeats the update
+    /// and thereby the query.
     pub(crate) fn probe(&self, request: ReadRequest<'_>) -> Observed {
         let attributes = request.prior.attributes.cloned().unwrap_or_default();
         Observed::Present(Box::new(Found {

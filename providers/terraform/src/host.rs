@@ -86,8 +86,8 @@ impl Default for PluginTimeouts {
         Self {
             // Matches Terraform's start timeout.
             start: Duration::from_secs(60),
-            // Longer than the refresh interval, because restarting the largest providers takes
-            // seconds.
+            // Longer than the interval between drift checks, so that a plugin keeps running from
+            // one check to the next. Restarting the largest providers takes seconds.
             idle: Duration::from_secs(5 * 60),
         }
     }
@@ -197,7 +197,8 @@ impl Host {
         if let Ok(supervisor) = self.supervisor_dir(executable, config_digest)
             && let Ok(channel) = connect_supervisor(&supervisor).await
         {
-            // The request fails only if the supervisor is already shutting down.
+            // Ignore the result, because the shutdown request fails only if the supervisor is
+            // already shutting down.
             let _ = call(&channel, END, Request::new(Bytes::new())).await;
         }
     }
@@ -271,12 +272,14 @@ impl Host {
             config_digest.as_bytes(),
             environment.as_bytes(),
         ];
-        // Add nothing to the digest if no working directory is set. The directory name then stays
-        // the same as in earlier releases, whose supervisors may still be running calls.
+        // Hash the working directory only if one is set. Without a working directory, the
+        // supervisor directory must keep the name that earlier releases computed, because their
+        // supervisors may still be running calls.
         let directory = self.working_directory.iter().map(|it| it.digest.as_bytes());
         let mut name = digest(parts.into_iter().chain(directory));
-        // A change to the sandbox selects a different supervisor. Calls that started under the
-        // previous supervisor can still be found, because call records are shared across the host.
+        // Include the sandbox in the directory name, so that changing the namespace's user or
+        // secrets starts a new supervisor. Calls that started under the previous supervisor can
+        // still be found, because all supervisors on a host share their call records.
         if let Some(sandbox) = &self.sandbox {
             name = digest([
                 &salt(&self.dir)?[..],
@@ -294,7 +297,8 @@ fn supervisor_error(executable: &Executable, error: &str) -> StartError {
     StartError::new(StartProblem::Supervisor, message)
 }
 
-/// Returns a digest of the environment variables that can affect a provider.
+/// Returns a digest of this process's environment, excluding variables that cannot affect a
+/// provider. Engines share a plugin process only if their digests are equal.
 fn environment_digest() -> String {
     let variables: BTreeMap<_, _> = std::env::vars_os()
         .filter(|(name, _)| {

@@ -16,8 +16,8 @@ use crate::typed::configuration;
 use crate::value::ValueExt as _;
 use crate::wire::DynamicValue;
 
-/// The configuration digest that identifies an unconfigured plugin process. Such a process can only
-/// report schemas and validate properties.
+/// The placeholder for the configuration digest when connecting to a plugin that will not be
+/// configured. Such a plugin process can only report schemas and validate properties.
 pub(crate) const NOT_CONFIGURED: &str = "";
 
 /// Maximum number of cached validation results (roughly 10 MiB). Evicted configurations are simply
@@ -31,14 +31,15 @@ pub(crate) struct InstalledPlugin {
     pub(crate) executable: Executable,
     pub(crate) plans_deletions: bool,
     schemas: SchemaCache,
-    /// The schemas that have been used, by kind and name.
+    /// A cache of decoded schemas, by kind and name. Each schema is decoded on first use.
     decoded: Mutex<BTreeMap<(SchemaKind, String), Arc<Schema>>>,
     /// Digests of resource configurations that passed validation. Avoids revalidating every
     /// resource when a large stack is resubmitted unchanged.
     accepted: Mutex<HashSet<String>>,
 }
 
-/// Returns the template type name of a data source.
+/// Returns the type name by which templates refer to a data source, such as `data.aws_ami` for
+/// `aws_ami`.
 pub(crate) fn data_source(name: &str) -> String {
     format!("data.{name}")
 }
@@ -165,7 +166,8 @@ impl InstalledPlugin {
         }
     }
 
-    /// Returns a schema by the provider's own name, or `None` if the provider has no such schema.
+    /// Returns the schema with this kind and name, or `None` if the provider has no such schema.
+    /// `name` is the provider's name for the type, without the `data.` prefix that templates use.
     pub(crate) fn schema_of(
         &self,
         kind: SchemaKind,

@@ -1,4 +1,5 @@
-//! Keeps the plugin processes and the cached schemas of namespaces apart.
+//! Isolates namespaces from each other: each sandboxed namespace gets its own plugin processes and
+//! its own schema cache entries.
 
 use std::fs::{self, DirBuilder};
 use std::io::{self, ErrorKind, Write as _};
@@ -19,7 +20,8 @@ pub struct PluginSandbox {
 }
 
 impl PluginSandbox {
-    /// Returns `None` for a namespace that has neither a policy nor secrets.
+    /// Returns the user and the environment with which the namespace's plugins run. Returns `None`
+    /// if the namespace has neither a policy nor secrets, and so is not sandboxed.
     ///
     /// # Errors
     ///
@@ -35,8 +37,8 @@ impl PluginSandbox {
     }
 
     pub(crate) fn encode(&self) -> Vec<u8> {
-        // Encoding fails only for a path that is not UTF-8. The empty fallback is safe, because the
-        // plugin supervisor rejects it.
+        // JSON encoding fails only if a path is not UTF-8. Returning empty bytes is then safe,
+        // because the plugin supervisor rejects an empty sandbox description.
         serde_json::to_vec(&self.process).unwrap_or_default()
     }
 

@@ -128,7 +128,8 @@ mod tests {
         assert_ne!(password("a"), password("b"));
         let permission = |of| identity(json!({"id": "s3", "statement_id": "s3", "function": of}));
         assert_ne!(permission("one"), permission("two"));
-        // An object with a unique id keeps its identity when other attributes change.
+        // If an object has a unique id or ARN, its distinguishing key must not depend on its other
+        // attributes.
         let server = |status| identity(json!({"id": "i-0123", "status": status}));
         assert_eq!(server("up"), server("down"));
         let bucket = |tag| identity(json!({"id": "b", "bucket": "b", "arn": "arn:b", "tag": tag}));

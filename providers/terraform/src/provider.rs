@@ -44,7 +44,8 @@ fn base_schema() -> TypeSchema {
     schema
 }
 
-/// Describes a resource type or data source, named as in templates.
+/// Converts the plugin's schema of a resource type or data source into Anneal's `TypeSchema`. For a
+/// data source, `name` includes the `data.` prefix.
 fn describe_type(name: &str, schema: &Schema) -> TypeSchema {
     let (defaults, (_, is_data_source)) = (base_schema(), split_type_name(name));
     let known = type_schema(name, schema, is_data_source);
@@ -73,8 +74,9 @@ enum CallTarget<'a> {
 }
 
 impl CallTarget<'_> {
-    /// Sets `is_hcl` and, for a resource, the `provider_meta` block from the reserved `$terraform`
-    /// property. `properties` are the desired or the last applied properties.
+    /// Records whether the call is for a Terraform configuration (`is_hcl`). For a resource, also
+    /// loads the `provider_meta` block from the reserved `$terraform` property. `properties` are
+    /// the desired or the last applied properties.
     fn with_metadata(
         mut self,
         config: &Json,
@@ -138,9 +140,9 @@ impl PluginProvider {
         let stored = stored.filter(|_| !is_hcl(config, None));
         let realm = stored.and_then(|stored| Realm::parse(&stored.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
-        // The configured realm differs from the stored realm, but may still be the same place. For
-        // example, the configuration may now name the region that was already in use. Read the
-        // object through the new configuration to check.
+        // The realms (region, project or account) differ only in keys that one side leaves unset,
+        // so the object may not have moved. For example, the configuration may now name the region
+        // that was already in use. Check by reading the object through the new configuration.
         if realm != wanted
             && !realm.contradicts(&wanted)
             && let Some(stored) = stored.filter(|stored| !stored.state.is_empty())
@@ -237,7 +239,8 @@ impl PluginProvider {
             let object = match request.prior.physical_id {
                 Some(id) => match own_id(id) {
                     Some(own) => resource.find_reported(own).await?,
-                    // An external object (`external_id`) is only read.
+                    // The id is an `external_id`, which refers to an object that Anneal does not
+                    // manage. The import only reads that object.
                     None => Some(resource.import(id).await?),
                 },
                 None => None,
@@ -298,7 +301,8 @@ impl PluginProvider {
     }
 }
 
-/// Decodes the stored record of an existing object. Fails if the record is missing.
+/// Decodes an object's stored Terraform state from the instance's private data. Fails if no state
+/// is stored, because the provider needs the state to locate the object.
 fn require_stored(private: &[u8]) -> Result<StoredObject, Failure> {
     StoredObject::from_private(private)?.ok_or_else(|| {
         Failure::cannot_tell("the object has no stored state, so the provider cannot locate it")
@@ -313,7 +317,8 @@ impl Provider for PluginProvider {
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let place = CallEnvironment::for_preview();
-        // Data sources have no stored record.
+        // Ignore the prior state of a data source. Data sources have no private data, so
+        // `require_stored` would fail.
         let prior = request
             .prior
             .filter(|_| !split_type_name(request.type_name).1);
@@ -426,8 +431,9 @@ impl Provider for PluginProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // Objects of provider plugins cannot carry an ownership tag. Instead, a probe asks the
-        // supervisor for the result of the lost call.
+        // This method finds objects by their ownership tag, but objects that plugins create have no
+        // such tag. To find the object of a lost create, `look` asks the plugin supervisor for the
+        // stored response instead.
         Ok(None)
     }
 
@@ -454,8 +460,9 @@ impl Provider for PluginProvider {
             CallTarget::Resource(resource) => resource,
             CallTarget::DataSource(_) => return Ok(Observed::absent()),
         };
-        // Use the realm that was recorded with the lost call, because it may come from a secret
-        // that has changed since.
+        // Look for the object in the realm (region, project or account) that the lost create
+        // targeted. The current configuration may target another realm, because the setting may
+        // come from a secret that has changed since.
         if let Some(realm) = resource.lost_realm(&ctx.idempotency_key).await? {
             let begun = StoredObject {
                 realm,

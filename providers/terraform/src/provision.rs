@@ -1,10 +1,12 @@
-//! Decides when provisioners run and what their failure means. [`Provisioners`] runs them.
+//! Decides when provisioners run and how their failures are handled. [`Provisioners`] runs them.
 //!
-//! If a creation-time provisioner fails or is interrupted, the object must stay tainted and must
-//! not be retried. Reporting a failed create would make the engine replace the object
-//! automatically. This module reports an unknown outcome instead, which makes the engine probe the
-//! object. The probe records the object with a `ReplaceGuard`. The guard blocks every update until
-//! the user applies a plan that replaces the object.
+//! If a creation-time provisioner fails or is interrupted, the object must stay tainted until the
+//! user applies a plan that replaces the object. This module cannot report a failed create, because
+//! the engine would then replace the object automatically.
+//!
+//! The create reports an unknown outcome instead, so the engine probes the object. The probe adds a
+//! `ReplaceGuard` to the object's stored state, and that marker makes every update fail until the
+//! object is replaced.
 
 mod journal;
 
@@ -23,8 +25,9 @@ use crate::stored::{ReplaceGuard, StoredObject};
 use journal::Progress;
 pub(crate) use journal::remove_unneeded;
 
-/// The wildcard value of [`ReplaceGuard::request`]. Such a guard stays in force even if the
-/// configuration or the provider changes.
+/// The wildcard value of [`ReplaceGuard::request`]. A guard normally blocks an object's automatic
+/// replacement only until the configuration or the provider changes. A guard with this value stays
+/// in force after such changes.
 const EVERY_REQUEST: &str = "*";
 
 /// The point in an object's lifecycle at which a provisioner runs.
@@ -66,7 +69,8 @@ pub trait Provisioners: Send + Sync {
     async fn run(&self, ctx: &CallContext, request: ProvisionRequest<'_>) -> Result<(), String>;
 }
 
-/// The provisioners of one resource that run at the same point.
+/// Either the creation-time or the destroy-time provisioners of a resource, together with the
+/// runner that executes them.
 pub(crate) struct Provisioning<'a> {
     runner: &'a dyn Provisioners,
     when: ProvisionWhen,
@@ -139,7 +143,8 @@ impl<'a> Provisioning<'a> {
         let ended = result
             .clone()
             .map_or_else(Progress::Failed, |()| Progress::Succeeded);
-        // A failed write is safe: a later probe then treats the provisioners as interrupted.
+        // Record how the provisioners ended. A failed write is only logged: the journal then still
+        // says "started", so a later probe treats the provisioners as interrupted.
         if let Err(error) = journal::write(ctx, ended).await {
             tracing::warn!(%error, "failed to record the result of the provisioners");
         }
@@ -160,9 +165,10 @@ impl<'a> Provisioning<'a> {
 
 /// The status of the creation-time provisioners of a create whose result was lost.
 pub(crate) enum LostProvisioning {
-    /// The resource has no such provisioners, or they succeeded.
+    /// The resource has no creation-time provisioners, or all of them succeeded.
     Complete,
-    /// The provisioners never started, or it is unknown whether the resource has any.
+    /// No creation-time provisioner was started. Also used if Anneal no longer knows whether the
+    /// resource has provisioners.
     NotStarted,
     /// The provisioners failed or may have been interrupted, for the given reason.
     Failed(String),
@@ -203,8 +209,8 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
         return Ok(());
     };
     let stored = StoredObject::from_private(&found.made.private)?;
-    // An object that is already tainted failed in the create itself, before any provisioner ran.
-    // Add no guard in that case, so that the engine can retry.
+    // Skip an object that is already tainted: its create failed before any provisioner ran. The
+    // engine may retry such a create, so the object must not get a `ReplaceGuard`.
     if let Some(mut stored) = stored.filter(|it| !it.is_tainted) {
         let request = EVERY_REQUEST.to_owned();
         (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));
@@ -214,7 +220,8 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
     Ok(())
 }
 
-/// Fails if the object was tainted by [`taint`].
+/// Rejects an update of an object whose creation-time provisioners failed or were interrupted.
+/// [`taint`] marks such objects, and the user must replace them.
 pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
     let guard = StoredObject::from_private(prior.private)?.and_then(|stored| stored.guard);
     match guard.filter(|guard| guard.request == EVERY_REQUEST) {

@@ -24,8 +24,9 @@ pub(crate) struct Realm(Map<String, Json>);
 impl Realm {
     pub(crate) fn from_config(config: &Json) -> Self {
         let entries = REALM_KEYS.iter().filter_map(|key| {
-            // Normalize the value. Changing the realm replaces every object, so different spellings
-            // of the same value must compare equal.
+            // Normalize the value, so that different spellings compare equal, such as a UUID in
+            // upper and lower case. Otherwise the region, project or account would appear to have
+            // changed, and every object would be replaced.
             let value = match config.get(key)? {
                 Json::Null => return None,
                 Json::String(text) if text.is_empty() => return None,
@@ -55,7 +56,8 @@ impl Realm {
         entries.any(|(key, value)| other.0.get(key).is_some_and(|other| other != value))
     }
 
-    /// Returns `config` with its realm keys replaced by this realm.
+    /// Returns the provider configuration `config`, changed to target this realm's region, project
+    /// or account. Other settings, such as credentials, are kept.
     pub(crate) fn apply_to<'c>(&self, config: &'c Json) -> Cow<'c, Json> {
         if Self::from_config(config) == *self {
             return Cow::Borrowed(config);

@@ -10,7 +10,8 @@ use anneal_provider::{CallContext, Diagnostic, PropertyPath, Values};
 use crate::installed::split_type_name;
 use crate::reserved::is_hcl;
 
-/// The resource types and data sources with properties that are known to be local paths.
+/// Properties that are known to hold local file paths, as `(resource type or data source, property
+/// names)` pairs.
 const PATH_PROPERTIES: [(&str, &[&str]); 7] = [
     (
         "archive_file",
@@ -33,7 +34,8 @@ fn is_path_property(type_name: &str, property: &str) -> bool {
     known.any(|(name, properties)| *name == type_name && properties.contains(&property))
 }
 
-/// Returns the top-level properties whose values would be relative if they were paths.
+/// Returns the top-level properties that could be relative paths: non-empty strings that start with
+/// neither `/` nor `~`.
 fn candidates(properties: &Values) -> impl Iterator<Item = (&str, &str)> {
     let strings = properties
         .iter()

@@ -8,20 +8,23 @@ use serde_json::Value as Json;
 
 use crate::value::{Type, TypeExt as _, Value};
 
-/// The property that holds a resource's `provider_meta`, `provisioners` and `types`.
+/// The reserved property `$terraform`. Holds the data of a Terraform resource that is not in the
+/// provider's schema, under the keys `provider_meta`, `provisioners` and `types`.
 pub const METADATA: &str = anneal_provider::TERRAFORM_PROPERTY;
 /// The attribute that reports the actual type of each dynamically typed attribute.
 pub const TYPES: &str = "$types";
 
-/// The configuration key of the selected provider plugin.
+/// The reserved key in a provider configuration whose value identifies the plugin to run.
 pub const PROGRAM: &str = "$program";
 /// The value of [`PROGRAM`] that selects the built-in resource types.
 pub const BUILTIN_PROGRAM: &str = "builtin";
 /// The configuration key of the directory in which plugins and provisioners run.
 pub const DIRECTORY: &str = "$directory";
-/// The configuration key that lists the resource blocks with a destroy-time provisioner.
+/// The reserved key in a provider configuration that lists the `resource` blocks that declare a
+/// provisioner with `when = destroy`.
 pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
-/// The configuration key that identifies a provider whose credentials are renewed regularly.
+/// A reserved key that is set in a provider configuration whose credentials are renewed regularly.
+/// The value is a name for the configuration that stays the same across renewals.
 const LATE: &str = "$late";
 
 /// Returns a stable name for a provider configuration whose credentials are renewed regularly. The
@@ -45,13 +48,17 @@ pub(crate) fn directory(config: &Json) -> Option<&Path> {
     directory.filter(|it| !it.is_empty()).map(Path::new)
 }
 
-/// Returns `true` if the call is for a Terraform configuration and not for a template. Some probes
-/// have no properties, so the provider configuration `config` is checked too.
+/// Returns `true` if the resource was declared in a Terraform configuration (HCL), and `false` if
+/// it was declared in a template.
+///
+/// Terraform configurations are recognized by a reserved key in `properties` or in the provider
+/// configuration `config`. Both are checked because some probes have no properties.
 pub(crate) fn is_hcl(config: &Json, properties: Option<&Values>) -> bool {
     config.get(DIRECTORY).is_some() || properties.is_some_and(|it| it.contains_key(METADATA))
 }
 
-/// Returns the provider's own arguments.
+/// Returns the provider configuration without Anneal's reserved keys, such as `$program`. The
+/// remaining entries are the arguments for the plugin.
 pub(crate) fn provider_arguments(config: &Json) -> Values {
     let mut arguments = config.as_object().cloned().unwrap_or_default();
     for key in [PROGRAM, DIRECTORY, DESTROY_PROVISIONERS, LATE] {
@@ -60,8 +67,8 @@ pub(crate) fn provider_arguments(config: &Json) -> Values {
     arguments
 }
 
-/// Returns the actual types of the attributes whose declared types have dynamic parts, or `None` if
-/// the schema has no such attribute.
+/// Returns the actual type in `state` of each attribute that the schema declares as wholly or
+/// partly dynamic (any type). Returns `None` if the schema has no such attribute.
 pub(crate) fn dynamic_types(declared: &Type, state: &Value) -> Option<Values> {
     let attributes = declared.attributes().filter(|_| declared.has_dynamic())?;
     let dynamic = attributes.iter().filter(|(_, of)| of.has_dynamic());
@@ -72,15 +79,16 @@ pub(crate) fn dynamic_types(declared: &Type, state: &Value) -> Option<Values> {
     Some(actual.collect())
 }
 
-/// Adds the [`TYPES`] attribute if the schema has dynamic parts.
+/// Records the actual type of each dynamically typed attribute of `state` in the reserved [`TYPES`]
+/// attribute. Does nothing if the schema declares a fixed type for every attribute.
 pub(crate) fn report_types(attributes: &mut Values, declared: &Type, state: &Value) {
     if let Some(types) = dynamic_types(declared, state) {
         attributes.insert(TYPES.to_owned(), types.into());
     }
 }
 
-/// Sets the property `name`. The type `of` is recorded with the value if the properties come from a
-/// Terraform configuration.
+/// Sets the property `name` to `value`. If the properties come from a Terraform configuration, also
+/// records the value's type `of` in `$terraform.types`.
 pub(crate) fn set_property(properties: &mut Values, name: &str, value: Json, of: Option<&Json>) {
     properties.insert(name.to_owned(), value);
     if let Some((Json::Object(metadata), of)) = properties.get_mut(METADATA).zip(of) {

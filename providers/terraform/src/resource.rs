@@ -45,7 +45,8 @@ pub(crate) const CLIENT_CAPABILITIES: ClientCapabilities = ClientCapabilities {
     write_only_attributes_allowed: true,
 };
 
-/// A resource type bound to a configured provider and to the current call.
+/// The context for operating on a single resource: the session with its configured provider plugin,
+/// the schema of its type, and the current call.
 pub(crate) struct Resource<'a> {
     pub(crate) sessions: &'a Sessions,
     pub(crate) session: Arc<Session>,
@@ -58,9 +59,10 @@ pub(crate) struct Resource<'a> {
     pub(crate) instance: &'a str,
     /// The context of the current call, or `None` during a preview.
     pub(crate) ctx: Option<&'a CallContext>,
-    /// The realm in which the provider operates for this call.
+    /// The region, project or account that the provider targets during this call.
     pub(crate) realm: Realm,
-    /// Whether the current provider configuration targets a realm other than `realm`.
+    /// Whether the provider configuration now targets a different region, project or account than
+    /// `realm`, where the object is.
     pub(crate) is_moved: bool,
     /// Whether the resource belongs to a Terraform configuration.
     pub(crate) is_hcl: bool,
@@ -70,8 +72,8 @@ pub(crate) struct Resource<'a> {
 /// The decoded state of an existing object, with the provider's private data.
 pub(crate) struct ExistingObject {
     pub(crate) state: Value,
-    /// The object's alternative state, assuming that its last update took effect despite returning
-    /// an error.
+    /// Set if the last update failed but may still have changed the object. Holds the state that
+    /// the object has if the update took effect, whereas `state` assumes that the update did not.
     unconfirmed: Option<Value>,
     guard: Option<ReplaceGuard>,
     private: Bytes,
@@ -191,15 +193,16 @@ impl Resource<'_> {
             )));
         }
         let upgraded = self.read_wire(response.upgraded_state.as_ref())?;
-        // Reject a null result, because refreshing it would wrongly report the object as deleted.
+        // Fail if the provider upgraded a non-null state to null. A refresh that starts from a null
+        // state would wrongly report the object as deleted.
         if upgraded.is_null() && state != "null" {
             return Err(self.refused("cannot upgrade the stored state: the provider returned none"));
         }
         Ok(upgraded)
     }
 
-    /// Reads the object `known`, starting from `state`. Returns `None` if the object no longer
-    /// exists.
+    /// Asks the provider for the current state of the object `known`. `state` is sent as the last
+    /// known state. Returns `None` if the object no longer exists.
     async fn read(
         &self,
         known: &ExistingObject,
@@ -426,7 +429,8 @@ impl Resource<'_> {
         key: &str,
         object: &ExistingObject,
     ) -> Result<Applied, Failure> {
-        // An object that cannot be read may still be deletable, so a failed refresh is ignored.
+        // Refresh first if the last update failed, or if the object's AWS account must be verified.
+        // Ignore a failed refresh, because an object that cannot be read may still be deletable.
         let refreshed = match object.unconfirmed.is_some() || object.account().is_some() {
             true => self.refresh(object).await.ok().flatten(),
             false => None,
@@ -517,8 +521,9 @@ impl Resource<'_> {
             provider_meta: self.provider_meta.clone(),
             planned_identity: planned.identity.clone(),
         };
-        // Discard any stored response for this key, so that the supervisor runs the call again.
-        // This is safe because an earlier attempt has already failed or been probed.
+        // If the plugin supervisor has a stored response for this idempotency key, it replays that
+        // response instead of calling the provider. Discard the response so that the call runs
+        // again. This is safe because any earlier attempt has already failed or been probed.
         let _ = self.session.client.acknowledge(key).await;
         if self.ctx.is_some_and(|ctx| !ctx.may_act()) {
             let message = "the action was cancelled, timed out or lost its lease before the provider was called";
@@ -533,7 +538,8 @@ impl Resource<'_> {
     }
 }
 
-/// Returns the property path that is reported as changed when the provider's realm changes.
+/// Returns the path `provider.config`. A change to the provider's region, project or account is
+/// reported as a difference at this path.
 fn realm_path() -> PropertyPath {
     PropertyPath::property("provider").name("config")
 }

@@ -22,7 +22,8 @@ use super::listener::{ListeningSocket, PortOwner};
 use crate::call::CallContext;
 use crate::companion::Companion;
 
-/// Timeout for the baseline check that runs before the process starts.
+/// Timeout for the health check that runs before the process starts, to detect whether another
+/// process already responds.
 const BASELINE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The past results of a process's health check.
@@ -43,7 +44,8 @@ enum BaselineResult {
     Yes,
 }
 
-/// The reason a successful health check was attributed to the supervised process.
+/// The evidence that a successful health check shows the supervised process to be healthy, and was
+/// not merely answered by an unrelated process on the same port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum HealthEvidence {
     Listens(ListeningSocket),
@@ -51,7 +53,8 @@ enum HealthEvidence {
 }
 
 impl HealthHistory {
-    /// Creates a history without a baseline check, for a process that is already running.
+    /// Creates a history for a process that is already running. Unlike `with_baseline`, this
+    /// function cannot test whether the health check passed before the process started.
     pub(super) fn new(health: &HealthCheck) -> Self {
         Self {
             probe: health.probe.clone(),
@@ -82,7 +85,8 @@ impl HealthHistory {
         }
     }
 
-    /// Returns `true` if this history was recorded for the same probe as `health`.
+    /// Returns `true` if this history belongs to a health check that tests the same target as
+    /// `health`, such as the same URL, port or command.
     pub(super) fn is_for(&self, health: &HealthCheck) -> bool {
         self.probe == health.probe
     }
@@ -92,8 +96,9 @@ impl HealthHistory {
         self.failed_check = true;
     }
 
-    /// Returns `true` if the process has already passed this check. If it passed by listening on a
-    /// socket, that socket must still be open.
+    /// Returns `true` if an earlier successful health check was attributed to this process. If the
+    /// evidence was that the process owned the listening socket, the process must still have that
+    /// socket open.
     pub(super) fn has_passed(&self) -> bool {
         match &self.passed {
             None => false,

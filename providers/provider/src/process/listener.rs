@@ -12,7 +12,8 @@ use crate::process_id::{INSTANCE_VARIABLE, ProcessId, RECORD_VARIABLE, record_na
 /// The code of the `LISTEN` state in `/proc/net/tcp`.
 const TCP_LISTEN: &str = "0A";
 
-/// The process that listens on an address, relative to the process being checked.
+/// The owner of the socket that a health check connects to. The owner may be the process being
+/// checked, or an unrelated process that uses the port.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum PortOwner {
     /// The process being checked, or one of its descendants.
@@ -33,8 +34,9 @@ pub(super) struct ListeningSocket {
 }
 
 impl ListeningSocket {
-    /// Returns `true` if the process still has the socket open. Does not scan other processes or
-    /// the connection table.
+    /// Returns `true` if the process is alive and still has the socket open. This check is cheaper
+    /// than `find_port_owner`, because it reads neither other processes nor the kernel's socket
+    /// table.
     pub(super) fn is_open(&self) -> bool {
         self.process.is_alive() && find_open_socket(self.process.pid, &[self.socket]).is_some()
     }
@@ -95,8 +97,9 @@ fn classify_owner(
     let Some(instance) = variable(INSTANCE_VARIABLE) else {
         return PortOwner::Unmanaged(description);
     };
-    // An engine that runs on a copy of the host directory starts a second process with the same
-    // instance id, so compare the record too.
+    // A matching instance id does not prove that the process is ours: an engine that runs on a copy
+    // of the host directory starts a second process with the same id. So also compare the record
+    // directory from which the process was started.
     let by_record = variable(RECORD_VARIABLE);
     if instance == instance_id && (by_record.is_none() || by_record == record_name(&record.dir)) {
         return PortOwner::Own(socket.clone());
@@ -152,7 +155,8 @@ fn descendants(process: i32) -> Vec<i32> {
 /// local.
 fn sockets_at(at: SocketAddr) -> Vec<u64> {
     let at = SocketAddr::new(at.ip().to_canonical(), at.port());
-    // Binding succeeds only for a local address.
+    // Test whether the IP address belongs to this host by binding a throwaway UDP socket, which
+    // succeeds only for a local address.
     if UdpSocket::bind((at.ip(), 0)).is_err() {
         return Vec::new();
     }

@@ -11,7 +11,8 @@ use crate::sandbox::{RunIdentity, Sandbox};
 /// The namespace and the user for which a supervisor was started. Contains no secrets.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct ProcessOrigin {
-    /// `None` if the namespace had neither a policy nor secrets.
+    /// The namespace that started the supervisor. `None` if the namespace was not sandboxed, that
+    /// is, had neither a policy nor secrets.
     pub(super) namespace: Option<String>,
     pub(super) identity: Option<RunIdentity>,
 }
@@ -26,8 +27,9 @@ impl ProcessOrigin {
         }
     }
 
-    /// Returns whether the running call may import the process, which stops and replaces it. A
-    /// namespace with a policy may import only its own processes.
+    /// Returns whether the current call's namespace may import a process with this origin.
+    /// Importing stops the process and starts a replacement, so a namespace with a policy may
+    /// import only the processes that it started.
     pub(super) fn may_be_imported(&self) -> bool {
         let sandbox = Sandbox::current();
         !sandbox.has_policy() || self.namespace.as_deref() == sandbox.namespace()

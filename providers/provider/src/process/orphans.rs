@@ -17,7 +17,8 @@ pub(super) struct OrphanProcess {
 }
 
 impl OrphanProcess {
-    /// Returns a copy of `ctx` with the orphan's original instance id.
+    /// Returns a copy of `ctx` for acting on this process. The copy has the instance id under which
+    /// the lost cluster started the process.
     pub(super) fn context(&self, ctx: &CallContext) -> CallContext {
         CallContext {
             instance_id: self.terms.instance_id.clone(),
@@ -35,7 +36,8 @@ impl OrphanProcess {
     }
 }
 
-/// Returns all running orphans of the calling resource.
+/// Returns all running processes that a lost cluster started for the calling resource, and that the
+/// caller's namespace may import.
 fn find_all(ctx: &CallContext) -> Vec<OrphanProcess> {
     let own = ProcessRecord::of(ctx);
     let Some(Ok(records)) = own.dir.parent().map(fs::read_dir) else {
@@ -53,7 +55,8 @@ fn find_all(ctx: &CallContext) -> Vec<OrphanProcess> {
     records.flatten().filter_map(orphan).collect()
 }
 
-/// Returns the physical id of the resource's running orphan. Fails if several orphans are running.
+/// Returns the physical id of a running process that a lost cluster started for the calling
+/// resource. Fails if several such processes are running.
 pub(super) fn find(ctx: &CallContext) -> Result<Option<String>, Failure> {
     let found = find_all(ctx);
     if found.len() > 1 {

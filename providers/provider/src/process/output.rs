@@ -26,8 +26,8 @@ pub(super) fn read_logs(ctx: &CallContext, request: LogsRequest<'_>) -> io::Resu
     let mut records = vec![own];
     if !is_after(&records[0]) {
         let before = previous_record(ctx, &records[0]);
-        // A client that is following the output needs the previous log only while its cursor still
-        // points into it.
+        // Include the previous process's log on the first request, which has no cursor, and for as
+        // long as the client's cursor points into that log.
         if let Some(before) = before.filter(|before| after.is_none() || is_after(before)) {
             records.insert(0, before);
         }
@@ -90,7 +90,9 @@ fn read_with_status(
     max_bytes: u64,
     whole_lines: bool,
 ) -> io::Result<Option<(LogChunk, String)>> {
-    // Read the state before the log, so that no output can follow an exit status line.
+    // Read the process state before the log. In the opposite order, the process could print more
+    // and exit between the two reads, and the client would see that output after the exit status
+    // line.
     let state = record.state();
     let running = state.process.as_ref().filter(|process| process.is_alive());
     let line = match (running, &state.ended) {

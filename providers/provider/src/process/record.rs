@@ -116,8 +116,8 @@ pub(super) struct SupervisorState {
     pub(super) ended: Option<String>,
     /// Whether the supervisor has finished and will not restart the process.
     pub(super) over: bool,
-    /// Whether the supervisor keeps its configuration in memory. Supervisors from earlier releases
-    /// reread the file.
+    /// Whether the supervisor keeps the process configuration in memory. `false` for supervisors
+    /// from earlier releases, which reread `order.json` on every restart.
     #[serde(default)]
     pub(super) keeps_order: bool,
     /// Whether the supervisor encrypts the process's log.
@@ -136,7 +136,8 @@ pub(super) struct ProcessRecord {
 pub(super) const PROCESSES_DIR: &str = "processes";
 
 impl ProcessRecord {
-    /// Returns the record of the calling instance.
+    /// Returns a handle to the process record of the instance that `ctx` identifies. The record's
+    /// directory is named after a digest of the instance id.
     pub(super) fn of(ctx: &CallContext) -> Self {
         let name = &digest(ctx.instance_id.as_bytes())[..32];
         Self::sealed(ctx.host_dir.join(PROCESSES_DIR).join(name), &ctx.seals)
@@ -218,9 +219,9 @@ impl ProcessRecord {
     /// Returns `true` if the running supervisor is from an earlier release and needs an unencrypted
     /// `order.json`.
     pub(super) fn has_legacy_supervisor(&self) -> io::Result<bool> {
-        // A legacy supervisor never sets `keeps_order`, but a current supervisor that has only just
-        // started may not have set it yet either. So also check the configuration file, which is
-        // never encrypted for a legacy supervisor.
+        // Supervisors from earlier releases never set `keeps_order` in their state file. That alone
+        // is not proof, because a current supervisor may not have written its state yet. So also
+        // require an unencrypted configuration file, which an old supervisor always has.
         Ok(self.is_supervised()?
             && !self.state().keeps_order
             && !self.file(CONFIG_FILE).is_sealed())
@@ -342,8 +343,8 @@ mod tests {
             fs::create_dir_all(&record.dir).unwrap();
             fs::write(record.dir.join("order.json"), order_bytes).unwrap();
             fs::write(record.dir.join("state.json"), state_bytes).unwrap();
-            // Reading fails if the corrupted bytes happen to start with the header of an encrypted
-            // file.
+            // Tolerate a read error, which occurs if the corrupted bytes happen to start with the
+            // header of an encrypted file.
             if let Ok(Some(order)) = record.config() {
                 record.write_config(&order).unwrap();
                 prop_assert_eq!(record.config().unwrap(), Some(order));

@@ -58,7 +58,8 @@ pub(super) async fn start(
         .and_then(|()| record.clear_state())
         .and_then(|()| history.map_or(Ok(()), |history| record.write_health_history(&history)))
         .map_err(write_failed)?;
-    // Encrypt any plaintext output of the previous process. On failure, the next start retries.
+    // Encrypt the log if the previous process left it in plaintext. Ignore errors, because
+    // encryption is attempted again the next time the process starts.
     let _ = record.log_file().seal_plaintext();
     ensure_active(ctx)?;
     match launch(companion, ctx, record, &spec.order, sandbox).await {
@@ -142,7 +143,8 @@ pub(super) async fn await_health(
         .as_ref()
         .map(|health| load_health_history(record, health));
     loop {
-        // The process is already running, so an interrupted wait has an unknown outcome.
+        // Stop waiting if the call was cancelled or has expired. The process has already been
+        // started, so report an unknown outcome instead of "no side effects".
         ensure_active(ctx)
             .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
         let limit = spec
@@ -160,7 +162,8 @@ pub(super) async fn await_health(
             (Some(health), Some(history), Some(process)) => {
                 let remaining = limit.saturating_sub(started.elapsed());
                 match health.run(companion, ctx, spec, remaining).await {
-                    // The response may have come from a process that has since exited.
+                    // The process exited or restarted during the check. The success proves nothing
+                    // about the current process, so check again.
                     Ok(_) if !is_unchanged(record, &state, process) => POLL_INTERVAL,
                     Ok(from) => {
                         let from = from.map_or(PortOwner::Unknown, |at| {
@@ -170,8 +173,9 @@ pub(super) async fn await_health(
                             started.elapsed() + FOREIGN_LISTENER_INTERVAL >= limit;
                         match history.accept_success(from, timeout_elapsed) {
                             Ok(()) if started.elapsed() >= MIN_UPTIME => {
-                                // If the write fails, the next health check repeats the
-                                // verification.
+                                // Record that the response was attributed to this process. A failed
+                                // write is harmless: the next health check then identifies the
+                                // listener again.
                                 let _ = record.write_health_history(history);
                                 return Ok(Ok(state));
                             }
@@ -241,8 +245,9 @@ pub(super) async fn restart(
         || sandbox.namespace().is_some()
         || record.origin().namespace.is_some();
     if is_outdated && supervisor.is_some_and(ProcessId::is_alive) {
-        // Replace the supervisor, so that the process gets the namespace's current user and
-        // secrets, and the configuration and the log can be encrypted.
+        // Start a new supervisor instead of signalling the running one, which keeps the settings
+        // that it was started with. The new supervisor uses the namespace's current user and
+        // secrets, and allows the configuration and the log to be encrypted.
         stop(ctx, record, spec.order.stop_timeout).await?;
         return start(companion, ctx, record, spec).await;
     }
@@ -282,7 +287,8 @@ pub(super) async fn stop(
     while is_supervised()? {
         ensure_active(ctx)
             .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
-        // A newly launched supervisor may not have written its state yet.
+        // Reread the supervisor's pid on every iteration, because a newly launched supervisor may
+        // not have written its state file yet.
         let supervisor = record.state().supervisor;
         if let Some(supervisor) = supervisor.filter(|_| !signalled) {
             signalled = supervisor.signal(Signal::TERM);

@@ -107,7 +107,8 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
     ) else {
         return ExitCode::FAILURE;
     };
-    // Fails only if this process is already a session or group leader.
+    // Detach from the engine's session. Ignore the error, which occurs only if this process already
+    // leads a session or process group.
     let _ = setsid();
     let record = ProcessRecord::at(dir);
     // Read the input before taking the lock. Otherwise an engine that hangs while writing the input
@@ -141,8 +142,9 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
 fn read_input(record: &ProcessRecord) -> io::Result<SupervisorInput> {
     let mut start = Vec::new();
     io::stdin().read_to_end(&mut start)?;
-    // Do not fall back for a process that belongs to a sandboxed namespace. The configuration on
-    // disk does not name the namespace's user, so the process would run as the member's user.
+    // If stdin is empty, use the configuration on disk, unless the process belongs to a sandboxed
+    // namespace. That configuration does not name the namespace's user, so the process would
+    // wrongly run as the member's user.
     if start.is_empty() && record.origin().namespace.is_none() {
         let config = record.config()?;
         let config =
@@ -336,7 +338,8 @@ impl RunningProcess {
         thread::spawn(move || {
             for_each_chunk(output, |bytes| log.append(&mask.push(bytes)));
             log.append(&mask.finish());
-            // Sending fails only if the receiver has stopped waiting.
+            // Signal that all output has been logged. Ignore the error if the receiver has stopped
+            // waiting.
             let _ = sender.send(());
         });
         Ok(Self {
@@ -348,7 +351,8 @@ impl RunningProcess {
     /// Waits for the process to exit and for its output to be logged.
     async fn wait(&mut self) -> io::Result<ExitStatus> {
         let status = self.process.wait().await;
-        // Output that arrives after the timeout is still logged while the supervisor runs.
+        // Wait briefly for the remaining output to reach the log. After a timeout, the logging
+        // thread keeps copying output for as long as the supervisor runs.
         let _ = tokio::time::timeout(OUTPUT_DRAIN_TIMEOUT, &mut self.output_drained).await;
         status
     }
@@ -377,13 +381,14 @@ async fn stop(
     timeout: Duration,
 ) {
     if let Some(group) = group {
-        // Fails if the group has already exited.
+        // Ignore the error, because all processes in the group may have exited already.
         let _ = kill_process_group(group, Signal::TERM);
     }
     let started = Instant::now();
     // After the timeout, the whole group is killed below.
     let _ = tokio::time::timeout(timeout, ended).await;
-    // A shell exits immediately, but its children may need the full timeout to shut down.
+    // Wait for the rest of the process group too. If the main process is a shell, it exits
+    // immediately on `SIGTERM`, while its children may need the full timeout to shut down.
     let mut tick = GROUP_POLL_MIN;
     while started.elapsed() < timeout && group.is_some_and(runs_in_group) {
         tokio::time::sleep(tick).await;

@@ -69,8 +69,8 @@ struct ProcessWatcher<'a> {
     /// The watch descriptor of the directory that contains all records.
     root_watch: i32,
     records: BTreeMap<i32, PathBuf>,
-    /// The process last seen running in each record. Finding a different process means that an exit
-    /// was missed, which also triggers a refresh.
+    /// The process that was running at the last check, by record directory. If the next check finds
+    /// a different process, the old process exited unnoticed, and the watcher requests a refresh.
     running: BTreeMap<PathBuf, ProcessId>,
     /// The records of exited processes by resource, oldest first.
     ended: BTreeMap<ResourceKey, Vec<PathBuf>>,
@@ -160,7 +160,8 @@ impl<'a> ProcessWatcher<'a> {
         }
         for record in new {
             self.add(&record);
-            // The record may have changed before the watch was added.
+            // Treat a new record as changed, because writes that happened before its inotify watch
+            // was added produced no event.
             changed.insert(record);
         }
         Ok(changed)
@@ -196,8 +197,9 @@ impl<'a> ProcessWatcher<'a> {
         running_dirs
     }
 
-    /// Removes the resource's oldest record if more than `RETAINED_RECORDS` exist. Otherwise a
-    /// process that keeps crashing would accumulate one record per crash.
+    /// Adds `record` to its resource's list of exited processes, and removes the oldest record if
+    /// the list exceeds `RETAINED_RECORDS`. Otherwise a process that keeps crashing would leave one
+    /// record directory per crash.
     fn prune_records(&mut self, record: ProcessRecord) {
         let Some(owner) = ResourceKey::of(&record) else {
             return;
@@ -212,7 +214,8 @@ impl<'a> ProcessWatcher<'a> {
                 .process
                 .is_some_and(|process| process.is_alive());
             if !runs && !oldest.is_supervised().unwrap_or(true) {
-                // Ignore errors, because a leftover record only costs an extra check.
+                // Ignore a failed removal. The only cost is that the watcher has an extra record to
+                // check.
                 let _ = oldest.remove();
             }
         }

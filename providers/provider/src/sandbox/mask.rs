@@ -4,13 +4,14 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 const MASK: &[u8] = b"******";
-/// Shorter secrets are not masked, because they would match unrelated text.
+/// Minimum length of a secret that is masked in output. Shorter secrets would match unrelated text.
 const SECRET_MIN_BYTES: usize = 4;
 
 /// Masks secrets in a stream, including secrets that span several chunks.
 #[derive(Clone, Default)]
 pub(crate) struct SecretMask {
-    /// Longest first, because a secret may start with another secret.
+    /// The secrets to mask, longest first. If one secret is a prefix of another, the longer secret
+    /// must match first, or its remainder would stay visible.
     secrets: Vec<Vec<u8>>,
     /// Trailing bytes that are withheld until the next chunk, because they may be the start of a
     /// secret.
@@ -49,7 +50,9 @@ impl SecretMask {
         self.scan(&self.pending, true).0
     }
 
-    /// Returns the masked output and the number of input bytes that the output covers.
+    /// Masks the secrets in `input`. Returns the masked bytes and the number of input bytes
+    /// consumed. Unless `is_complete` is set, stops before any trailing bytes that could be the
+    /// start of a secret.
     fn scan(&self, input: &[u8], is_complete: bool) -> (Vec<u8>, usize) {
         let (mut masked, mut rest) = (Vec::with_capacity(input.len()), input);
         while let Some(&first) = rest.first() {

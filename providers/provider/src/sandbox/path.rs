@@ -24,7 +24,9 @@ pub(crate) struct PinnedPath<'a> {
 }
 
 impl<'a> PinnedPath<'a> {
-    /// Pins an absolute path. Does nothing on a thread with the member's own permissions.
+    /// Opens the parent directory of the absolute `path`, so that later changes to symbolic links
+    /// cannot redirect the path. Uses `path` as is unless this thread has switched to a namespace's
+    /// user.
     pub(crate) fn new(path: &'a Path) -> io::Result<Self> {
         let (true, Some(parent), Some(name)) = (is_switched(), path.parent(), path.file_name())
         else {
@@ -36,7 +38,8 @@ impl<'a> PinnedPath<'a> {
         Self::within(parent, name.as_ref())
     }
 
-    /// Pins the directory `path` itself, so that the caller can list the directory.
+    /// Like `new`, but holds the directory `path` itself open instead of its parent. The caller can
+    /// then list the directory without being redirected by a changed symbolic link.
     pub(crate) fn directory(path: &'a Path) -> io::Result<Self> {
         match is_switched() {
             true => Self::within(path, Path::new(".")),

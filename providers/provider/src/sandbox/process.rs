@@ -13,19 +13,23 @@ use serde::{Deserialize, Serialize};
 
 use super::user::UnixUser;
 
-/// The search path in a clean environment.
+/// The value of `PATH` for programs that do not inherit the member's environment.
 const DEFAULT_PATH: &str = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin";
 /// The environment variables that a program inherits even if the rest of the member's environment
 /// is withheld. Proxy variables are excluded, because their URLs may contain passwords.
 const KEPT_VARIABLES: [&str; 3] = ["LANG", "LC_ALL", "TZ"];
 
-/// The part of a [`Sandbox`](super::Sandbox) that a guard or supervisor needs to start a program.
-/// Contains secrets, so it may be sent through a pipe but must not be stored.
+/// The user and the environment with which a namespace's programs run.
+///
+/// This part of a [`Sandbox`](super::Sandbox) is passed to the helper process (a command guard or a
+/// supervisor) that starts the program. The value contains secrets, so it may be sent through a
+/// pipe but must not be stored.
 #[derive(Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
 pub struct ProcessSandbox {
     /// The user who runs the program. `None` for the member's own user.
     pub user: Option<UnixUser>,
-    /// Whether the member's environment is withheld.
+    /// Whether the program starts with a minimal environment instead of inheriting the member's
+    /// environment variables.
     pub clears_environment: bool,
     /// The namespace's secrets, by the name of their environment variable.
     pub secrets: BTreeMap<String, String>,
@@ -45,7 +49,8 @@ impl ProcessSandbox {
             command.envs(env::var_os("HOME").map(|home| ("HOME", home)));
         }
         if let Some(user) = &self.user {
-            // `uid` also drops the supplementary groups.
+            // `Command::uid` also clears the supplementary groups, so the program does not keep the
+            // member's groups.
             command
                 .uid(user.uid)
                 .gid(user.gid)
@@ -75,7 +80,9 @@ impl ProcessSandbox {
     /// a supervisor).
     pub fn restrict_children(&self) -> io::Result<()> {
         if self.user.is_some() {
-            // Fails for a process group leader, such as a supervisor that has its own session.
+            // Start a new session to detach from the controlling terminal. Ignore the error:
+            // `setsid` fails for a process group leader, such as a supervisor that already has its
+            // own session.
             let _ = setsid();
             umask(Mode::RWXG | Mode::RWXO);
             set_no_new_privs(true)?;

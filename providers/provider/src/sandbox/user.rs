@@ -38,7 +38,8 @@ pub struct UnixUser {
 }
 
 impl UnixUser {
-    /// Resolves `given` and creates the home directory.
+    /// Looks up the user `given`, which is an account name or `UID[:GID]`, and creates the user's
+    /// home directory below `host_dir`. Fails if the user is unknown or privileged.
     pub(super) fn prepare(given: &str, host_dir: &Path) -> Result<Self, String> {
         let passwd = fs::read(PASSWD_FILE).unwrap_or_default();
         let (uid, gid) = resolve(given, &String::from_utf8_lossy(&passwd))?;
@@ -149,7 +150,7 @@ impl Credentials {
     }
 
     fn install(&self) -> io::Result<()> {
-        // Only root may change groups.
+        // Switch the effective uid to root first, because only root may change a thread's groups.
         set_thread_res_uid(None, Uid::ROOT, None)?;
         set_thread_groups(&self.groups)?;
         set_thread_res_gid(None, self.gid, None)?;
@@ -175,8 +176,8 @@ impl Restore {
 impl Drop for Restore {
     fn drop(&mut self) {
         MEMBER.set(self.member.take());
-        // Ignore the error if the thread still has its original credentials, which happens when the
-        // initial switch was denied too.
+        // A failure to restore the credentials is harmless if the thread still has them. That is
+        // the case when the switch to the other user was denied in the first place.
         if let Err(error) = self.credentials.install()
             && !Credentials::current().is_ok_and(|now| now == self.credentials)
         {
@@ -198,7 +199,8 @@ fn create_private_dir(path: &Path) -> io::Result<()> {
 /// Returns the uid and gid for a name or `UID[:GID]`. The gid defaults to the account's primary
 /// group, or to the uid if `passwd` has no such account.
 fn resolve(given: &str, passwd: &str) -> Result<(u32, u32), String> {
-    // The kernel interprets `u32::MAX` as "leave unchanged".
+    // Reject the id `u32::MAX`. System calls that set a uid or gid interpret that value as "leave
+    // unchanged", so the user would not be switched.
     let id = |text: &str| text.parse::<u32>().ok().filter(|id| *id != u32::MAX);
     let mut accounts = passwd.lines().filter_map(|line| {
         let mut fields = line.split(':');

@@ -102,7 +102,8 @@ impl Checker<'_> {
     }
 
     fn check_value(&mut self, path: &PropertyPath, property: &PropertySchema, value: &Value) {
-        // Null needs no check: it means either "unset" or the value in `PropertySchema::null`.
+        // Skip unknown values and nulls. A null either leaves the property unset, or selects the
+        // schema's substitute value, `PropertySchema::null`.
         if value.is_null() || self.is_unknown(path) {
             return;
         }

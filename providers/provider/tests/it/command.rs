@@ -304,8 +304,8 @@ async fn unrecorded_lost_create_is_absent_only_if_host_bound() {
         probe(&provider, &call, COMMAND, aim).await,
         Observed::absent()
     );
-    // If the instance is not host-bound, the create may have run on another host, so a missing
-    // record proves nothing.
+    // If the instance is not host-bound, the create may have run on another host. This host having
+    // no record of the command then does not prove that the object is absent.
     call.ctx.host_bound = false;
     let failure = failed_probe(&provider, &call, COMMAND, aim).await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell);

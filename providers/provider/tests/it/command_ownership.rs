@@ -102,7 +102,8 @@ async fn failed_create_without_usable_read_reports_no_leftover() {
         ),
         "{blind}"
     );
-    // Nothing is deleted either if the `read` script always succeeds or is inconclusive.
+    // The failed create must also leave the existing directory alone if the `read` script always
+    // reports an object (`true`) or cannot tell (`exit 2`).
     let yes = failure(json!({"read": "true"}), &host.call("2", 1)).await;
     let unclear = failure(json!({"read": "exit 2"}), &host.call("3", 1)).await;
     assert!(
@@ -183,7 +184,9 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
         Ok(Applied::Deleted)
     );
 
-    // Simulate a second instance whose engine died before starting the command.
+    // Probe a second instance as if its engine had died before running the create command. A
+    // directory exists at the path, but the instance did not create that directory, so the probe
+    // must report `Absent`.
     let path = foreign_directory(&host);
     let wanted = directory(&path, json!({}));
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
@@ -192,7 +195,8 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
         matches!(absent, Observed::Absent { because: Some(_) }),
         "{absent:?}"
     );
-    // If another host may have run the create, the probe is inconclusive.
+    // If the instance is not bound to this host, the create may have run on another host. The probe
+    // then cannot tell who created the directory.
     let mut elsewhere = host.call("2", 5);
     elsewhere.ctx.host_bound = false;
     let failure = failed_probe(&provider, &elsewhere, COMMAND, aim).await;
@@ -342,7 +346,8 @@ async fn tainted_object_from_first_release_is_not_deleted() {
         Ok(Applied::Deleted)
     );
     assert!(is_untouched(&path));
-    // An object that the first release created successfully is deleted as usual.
+    // The same stored state from Anneal's first release does allow the delete if the instance is
+    // not tainted, because its create then succeeded.
     assert_eq!(
         delete(&provider, &host.call("1", 3), COMMAND, &left).await,
         Ok(Applied::Deleted)

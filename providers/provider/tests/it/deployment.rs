@@ -227,7 +227,8 @@ async fn changing_a_group_server_does_not_redeploy_the_rest() {
     let url = input(&deployment(&grown, "s-4"), "deploy_signal_id");
     assert!(url.as_str().unwrap().ends_with(".c%2Fd%3F"), "{url}");
     let target = (&provider, &later);
-    // `b` now refers to a different server, which has not signalled yet.
+    // The group member `b` now refers to a different server. Signal 12 came from the old server, so
+    // the deployment keeps waiting until the new server signals.
     let mut received = vec![good("a", 11), good("b", 12), good("c/d?", 21)];
     expect_waiting(deliver_signals(target, (GROUP, &three), &grown, &received).await);
     received[1] = good("b", 22);
@@ -237,7 +238,8 @@ async fn changing_a_group_server_does_not_redeploy_the_rest() {
         json!({"a": "a", "b": "b", "c/d?": "c/d?"})
     );
 
-    // After servers are removed, the signals already received complete the deployment.
+    // Shrink the group to a single server. That server has already signalled, so the update
+    // completes without a new signal.
     let one = group(json!({"a": "s-1"}));
     let last = host.call("7", 30);
     let less = expect_waiting(update(&provider, &last, GROUP, &ready, &one).await);

@@ -147,7 +147,8 @@ async fn lost_create_is_found_by_tag_and_safely_repeated() {
     let observed = expect_present(probe(&files, &host.call("1", 2), FILE, aim).await);
     assert!(observed.as_aimed, "{:?}", format_differences(&observed));
     assert_eq!(observed.made.physical_id, path);
-    // The desired content has changed since, so the file exists but differs.
+    // If the desired content has changed since the lost create, the probe finds the file but
+    // reports a difference.
     let newer = values(json!({"path": path, "content": "v2"}));
     let aim = Aim::new(ActionKind::Create, Some(&newer));
     assert!(!expect_present(probe(&files, &host.call("1", 3), FILE, aim).await).as_aimed);

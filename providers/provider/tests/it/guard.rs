@@ -205,8 +205,8 @@ async fn engines_on_one_host_cannot_run_an_instance_concurrently() {
         ended = create(&provider, &first, COMMAND, &hung) => panic!("the command should hang, but returned {ended:?}"),
         pids = both => pids,
     };
-    // The first call was dropped. The retry acquires the lock once the first process group has
-    // exited.
+    // `select!` has dropped the first call, which kills its command. The second call can take the
+    // instance's lock only after that command's process group has exited, so retry until then.
     eventually_async("the lock is free", async || {
         match create(&provider, &second, COMMAND, &next).await {
             Ok(_) => true,
@@ -258,7 +258,8 @@ async fn command_timeout_is_reported_before_call_deadline() {
     retry_with_longer_timeouts(async |time_scale| {
         let (host, provider) = (Host::with_unique_cluster(), provider());
         let mut call = host.call("1", 1);
-        // The last second before the deadline is reserved for reporting the result.
+        // The provider stops a command one second before the call's deadline, to have time to
+        // report the result. Add that second to the time that the command may run.
         let time = Duration::from_secs(1) + Duration::from_millis(800).mul_f64(time_scale);
         call.ctx.not_after = BootTime::now().after(time);
         let wanted = values(json!({"create": format!("echo slow >&2; {}", hanging_script(&host))}));
@@ -332,7 +333,7 @@ impl FakeEngine {
 
     fn signal(&self, signal: Signal) {
         for pid in self.pipe_holders() {
-            // Fails if the process has already exited.
+            // Ignore the error, because the process may have exited since it was listed.
             let _ = kill_process(pid, signal);
         }
     }
@@ -439,8 +440,8 @@ async fn exec_failure_is_permanent_and_has_no_effect() {
         failure.message.starts_with("cannot run") && failure.message.contains("No such file"),
         "{failure}"
     );
-    // A command that itself exits with code 126 was executed successfully, so its failure is
-    // transient.
+    // Exit code 126 conventionally means "cannot execute". This command does start, and exits with
+    // 126 itself, so the failure must be an ordinary transient failure.
     let failure = create(
         &provider,
         &host.call("2", 1),
@@ -485,7 +486,8 @@ async fn unkillable_command_is_reported_and_keeps_instance_locked() {
     let as_root = format!(
         "setpriv --reuid=0 --regid=0 --clear-groups sh -c 'echo $$ > {file}; exec sleep 1000'"
     );
-    // Either the command itself or only its child runs as root.
+    // Test two cases: the command itself becomes root through `exec`, or the command stays
+    // unprivileged and starts a child that runs as root.
     for (instance, script) in [
         ("1", format!("exec {as_root}")),
         ("2", format!("{as_root}; echo over")),

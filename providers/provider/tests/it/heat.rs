@@ -137,8 +137,8 @@ async fn test_resource_stores_fails_and_replaces_as_configured() {
         made.physical_id
     );
 
-    // `fail` makes an update fail whether or not the value changes, and the new value is not
-    // stored.
+    // With the property `fail: true`, an update fails even if the `value` property is unchanged. A
+    // failed update does not store the new `value`.
     for failing in [json!({"value": "new", "fail": true}), json!({"fail": true})] {
         update(&provider, &call, TEST, &made, &values(failing))
             .await

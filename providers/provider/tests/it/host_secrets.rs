@@ -189,7 +189,8 @@ async fn command_leaks_no_secret_while_running_or_after_engine_loss() {
         lease: call.lease,
     };
     let made = expect_present(probe(&provider, &next, COMMAND, aim).await).made;
-    // An engine without the key must fail instead of treating the unreadable record as absent.
+    // A probe from an engine without the encryption key cannot read the command's record. The probe
+    // must fail instead of assuming that no record exists.
     let mut keyless = host.call("1", 3);
     keyless.ctx.seals = Seals::default();
     let failure = failed_probe(&provider, &keyless, COMMAND, aim).await;
@@ -298,7 +299,8 @@ async fn process_specification_is_encrypted_on_disk() {
     };
     assert_no_leak();
 
-    // The supervisor can restart the process without the key.
+    // The supervisor has no decryption key, but can still restart a killed process because it keeps
+    // the configuration in memory.
     kill(&pid(&made));
     eventually_async("the process is restarted", async || start_count(&host) == 2).await;
     eventually_async("the pid is recorded", async || {
@@ -381,7 +383,8 @@ async fn process_from_earlier_release_keeps_running_until_restart() {
         state(&host).1["process"]["pid"].is_number()
     })
     .await;
-    // Supervisors of the first release do not set `keeps_order`.
+    // Remove `keeps_order` from the state file, so that the supervisor appears to be from Anneal's
+    // first release, which did not write that field.
     let (record, mut state_json) = state(&host);
     state_json.as_object_mut().unwrap().remove("keeps_order");
     fs::write(record.join("state.json"), state_json.to_string()).unwrap();

@@ -247,8 +247,8 @@ async fn lost_create_is_probed_by_resending_idempotency_key() {
     create(&provider, &host.call("1", 1), HTTP, &keyed)
         .await
         .unwrap_err();
-    // The probe must not report the object as absent, or the object would leak if the resource were
-    // removed.
+    // The server created the object despite returning 502, so the probe must find the object. If
+    // the probe reported `Absent`, removing the resource would leak the object.
     let observed = expect_present(probe(&provider, &host.call("1", 2), HTTP, aim).await);
     assert_eq!(
         (observed.as_aimed, observed.made.physical_id.as_str()),
@@ -270,7 +270,8 @@ async fn lost_create_is_probed_by_resending_idempotency_key() {
             "{failure}"
         );
     }
-    // If the collection does not exist, neither does the object.
+    // The probe resends the create. A 404 response means that the REST collection does not exist,
+    // so the object cannot exist either.
     api.lock().unwrap().fail_before = Some(StatusCode::NOT_FOUND.into_response());
     assert_eq!(
         probe(&provider, &host.call("2", 4), HTTP, aim).await,
@@ -320,7 +321,8 @@ async fn lost_create_with_unknown_body_is_found_without_resending() {
     .await;
     assert_eq!(nowhere, Observed::absent());
 
-    // The URL is unknown too, so the probe is inconclusive.
+    // If `url` is unknown as well as `body`, the provider does not know which server to query, so
+    // the probe is inconclusive.
     let url_too = ["body".to_owned(), "url".to_owned()];
     let failure = failed_probe(
         &provider,
@@ -393,7 +395,8 @@ async fn inconclusive_probe_never_reports_absent() {
         let failure = failed_probe(&provider, &call, HTTP, aim).await;
         assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
     }
-    // A server that ignores the tag filter returns all objects. None of them may be claimed.
+    // The search by ownership tag returns two objects, as it could if the server ignored the tag
+    // filter. The probe must not claim either object.
     let tagged = object_properties(&url);
     for id in ["1", "2"] {
         let object = json!({"id": id, "tag": "cluster-1"});
@@ -540,7 +543,7 @@ async fn change_without_update_request_requires_replacement() {
     let made = expect_done(update(&provider, &call, HTTP, &made, &remapped).await);
     assert_eq!(made.attributes["called"], json!("web"));
     let calls = api.lock().unwrap().calls.clone();
-    // Each update reads the object once.
+    // Expect the `POST` of the create, and then only a single `GET` for each of the two updates.
     assert_eq!(
         calls,
         [

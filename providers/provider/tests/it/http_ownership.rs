@@ -208,7 +208,8 @@ async fn put_does_not_overwrite_existing_object() {
         .unwrap()
         .objects
         .insert("/page".to_owned(), theirs.clone());
-    // The conflict is detected even without `read`, by a `GET` on the same path.
+    // The create must report the existing object as a conflict. Even if the `read` property is
+    // null, the provider detects the object by sending a `GET` to the path of the create.
     for (token, more) in [json!({}), json!({"read": null})].into_iter().enumerate() {
         let call = host.call("1", token as u64 + 1);
         let applied = create(&provider, &call, HTTP, &page(&url, more))
@@ -242,7 +243,8 @@ async fn lost_put_is_found_only_by_the_host_that_sent_it() {
         expect_present(probe(&provider, &host.call("1", 2), HTTP, lost_create(&wanted)).await)
             .as_aimed
     );
-    // Another host has no record that the path was empty before the create.
+    // A probe from another host is inconclusive. Only the original host recorded that no object
+    // existed at the URL before the create.
     let elsewhere = Host::new();
     let failure = failed_probe(
         &provider,
@@ -297,7 +299,8 @@ async fn lost_create_claims_only_new_objects_with_its_name() {
         .objects
         .insert("/things/theirs".to_owned(), theirs);
     let wanted = named(&url, json!({}));
-    // The create is dropped, so the only object with this name is the pre-existing object.
+    // The server fails the create without executing it. The probe must not mistake the pre-existing
+    // object with the same name for the result of that create.
     site.lock().unwrap().drop_request = true;
     create(&provider, &host.call("1", 1), HTTP, &wanted)
         .await
@@ -318,8 +321,9 @@ async fn lost_create_claims_only_new_objects_with_its_name() {
     );
     let leftover: Vec<String> = site.lock().unwrap().objects.keys().cloned().collect();
     assert_eq!(leftover, ["/things/theirs"]);
-    // Without a record of the pre-existing objects, the probe is inconclusive unless an idempotency
-    // key is configured.
+    // Another host does not know which objects existed before the create, so it cannot tell whether
+    // an object with the same name is ours. Its probe is inconclusive unless `idempotency_header`
+    // is set.
     let elsewhere = Host::new();
     let failure = failed_probe(
         &provider,

@@ -92,7 +92,8 @@ async fn command_object_is_adopted_through_its_read_script() {
     let deleted = delete(&provider, &call, COMMAND, &made).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
     assert!(!Path::new(&path).exists());
-    // A `read` that always succeeds cannot identify an object, so the resource is created again.
+    // A `read` script that always succeeds does not prove that an object exists. No leftover object
+    // is reported, so the new cluster would create the resource again.
     let blind = values(json!({"create": "true", "read": "true"}));
     assert_eq!(
         find_leftover(&provider, &call, COMMAND, &blind).await,
@@ -150,7 +151,8 @@ async fn leftover_process_is_restarted_under_new_cluster() {
         Ok(None)
     );
 
-    // With two candidates, the match is ambiguous.
+    // If a lost cluster left two processes for the resource, the search fails and asks the user to
+    // choose with `--import`.
     let again = ["8", "9"].map(|instance| foreign_cluster_call(&host, instance));
     let mut all = vec![(&call, made), (&ours, own), (&other, others)];
     for call in &again {

@@ -312,8 +312,9 @@ async fn create_completes_when_health_check_passes() {
     })
     .await;
 
-    // The endpoint is served by the test and not by the process, so a successful check counts only
-    // after a failed one.
+    // The test serves the health endpoint itself, so the supervised process does not own the port.
+    // A success is then attributed to the process only if the check failed earlier, so let the
+    // check fail first.
     let wanted = health(json!({"http": url, "timeout_seconds": 3600}));
     let before = polls.load(Ordering::SeqCst);
     let becomes_healthy = async {
@@ -343,8 +344,8 @@ async fn create_completes_when_health_check_passes() {
         json!({"tcp": format!("localhost:{port}")}),
         json!({"command": "true"}),
     ] {
-        // A check that passed even before the start counts only after the process has stayed up for
-        // `timeout_seconds`.
+        // These checks already pass before the process starts, so they count only after the process
+        // has stayed up for `timeout_seconds`. Keep that wait short.
         probe["timeout_seconds"] = json!(1);
         let call = host.call("health-2", 1);
         let made = expect_done(create(&provider, &call, PROCESS, &health(probe)).await);
@@ -398,7 +399,8 @@ async fn killing_supervisor_kills_its_process() {
         !is_running(&pid(&made))
     })
     .await;
-    // The kernel kills the process before releasing all of the supervisor's resources.
+    // Poll instead of reading once. The supervised process can die before the kernel has released
+    // all resources of the killed supervisor.
     eventually_async("the process is reported as absent", async || {
         let observed = read(&provider, &call, PROCESS, &made).await;
         matches!(observed, Observed::Absent { .. })

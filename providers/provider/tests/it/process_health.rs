@@ -149,8 +149,9 @@ async fn script_check_counts_only_after_old_process_exits() {
     let wanted = servers.properties("new", servers.script());
     let creating = create(&servers.provider, &call, PROCESS, &wanted);
     let handover = async {
-        // The check runs once before the process starts, and then keeps passing because of the old
-        // process.
+        // The old process still serves the port, so the health check passes both before and after
+        // the new process starts. Wait for several such checks, none of which may complete the
+        // create.
         eventually_async("the check has run repeatedly", async || {
             servers.check_count() > 5
         })

@@ -11,7 +11,8 @@ use tokio::time::{sleep, timeout};
 use super::session::{Endpoint, Session};
 
 const DEFAULT_TIMEOUT: Duration = Duration::from_secs(5 * 60);
-/// Limit for a single attempt, so that a dropped packet does not use up the whole timeout.
+/// Timeout for a single SSH connection attempt. Without this limit, an attempt that hangs on a
+/// dropped packet could use up the `connection` block's whole timeout.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(30);
 /// The delay between attempts doubles from the first value to the second.
 const RETRY_DELAYS: (Duration, Duration) = (Duration::from_millis(500), Duration::from_secs(10));

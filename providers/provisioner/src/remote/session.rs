@@ -26,7 +26,7 @@ pub(super) struct Endpoint {
     pub(super) host: String,
     pub(super) port: u16,
     pub(super) user: String,
-    /// Empty if unset.
+    /// The SSH password, or an empty string if no password is configured.
     pub(super) password: String,
     pub(super) private_key: Option<Arc<PrivateKey>>,
     /// The server's expected public key. If `None`, any key is accepted, as in OpenTofu.

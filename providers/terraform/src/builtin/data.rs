@@ -70,7 +70,8 @@ impl DataObject {
         Ok(Self { state, record })
     }
 
-    /// Loads the stored object. Without a record, as after a manual `resolve`, only the id is known.
+    /// Decodes the object from the instance's private data. If there is no private data, as after
+    /// `anneal resource resolve`, returns an object that has only an id.
     fn load(prior: Prior<'_>) -> Result<Option<Self>, Failure> {
         match StoredObject::from_private(prior.private)? {
             Some(record) => Self::decode(record).map(Some),
@@ -126,8 +127,11 @@ pub(super) fn plan(request: PlanRequest<'_>) -> Result<PlannedAction, Failure> {
     Ok(object.map_or(PlannedAction::Create, |object| object.action(&config)))
 }
 
-/// Creates the object, with an id derived from the idempotency key. If the result is lost, the
-/// probe therefore computes the same id that the provisioners have already used.
+/// Creates a `terraform_data` object.
+///
+/// The id is derived from the idempotency key instead of being random. Provisioners may already
+/// have used the id when the result of a create is lost, so the probe that follows must compute the
+/// same id.
 pub(super) fn create(ctx: &CallContext, properties: &Values) -> Result<ObjectState, Failure> {
     let hex = digest([NAME.as_bytes(), ctx.idempotency_key.as_bytes()]);
     let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &hex[group]);

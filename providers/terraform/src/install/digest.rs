@@ -21,7 +21,8 @@ const BLOCK_BYTES: usize = 1024 * 1024;
 /// newer file could change again and keep the same timestamp.
 const CACHE_MIN_AGE: Duration = Duration::from_secs(2);
 
-/// Serializes hashing, so that concurrent requests for the same file get a cache hit.
+/// Allows only one executable to be hashed at a time. A concurrent request for the same file waits,
+/// and then finds the digest in the cache.
 static HASH_LOCK: Mutex<()> = Mutex::new(());
 
 /// The on-disk digest cache of a host.

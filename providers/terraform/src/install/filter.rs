@@ -7,7 +7,8 @@ use super::address::{Address, DEFAULT_HOST, parse_host, parse_name};
 /// Restricts an installation method to certain providers.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub(super) struct ProviderFilter {
-    /// Providers that the method applies to. An empty list includes all providers.
+    /// Patterns for the providers that may be installed with this installation method. An empty
+    /// list includes all providers.
     pub(super) include: Vec<Pattern>,
     /// Providers that the method never applies to. Takes precedence over `include`.
     pub(super) exclude: Vec<Pattern>,

@@ -28,7 +28,8 @@ pub(super) enum PackageFormat {
     Unpacked(PathBuf),
     /// A zip archive.
     Packed(PathBuf),
-    /// A bare executable in a directory with unrelated files.
+    /// The path of a standalone provider executable, whose directory may also contain unrelated
+    /// files.
     Program(PathBuf),
 }
 

@@ -29,13 +29,15 @@ pub struct LockedVersion {
 /// The provider that a configuration needs.
 #[derive(Clone, Debug)]
 pub struct Requirement {
-    /// The address. Its [`Address::counterpart`] is searched too.
+    /// The provider's source address. An address in Terraform's registry is also looked up in
+    /// OpenTofu's registry, and vice versa; see [`Address::counterpart`].
     pub source: Address,
     /// The versions that the configuration accepts.
     pub constraint: Constraint,
     /// The entry in the lock file, if any.
     pub locked: Option<LockedVersion>,
-    /// Whether to select the newest version of all sources, even if a version is locked or local.
+    /// Whether to search all directories and servers for the newest matching version, even if the
+    /// lock file pins a version or a local package matches.
     pub upgrade: bool,
 }
 
@@ -147,7 +149,8 @@ impl Search {
         }
     }
 
-    /// Installs the newest matching version from the first address that a server knows.
+    /// Downloads and installs the newest version that satisfies `constraint`. Tries each of the
+    /// provider's registry addresses in turn, and stops at the first address that a server knows.
     async fn download(&self, constraint: &Constraint) -> Result<(), Error> {
         let _fetching = FETCHING.lock().await;
         for source in self.sources() {
@@ -206,7 +209,9 @@ impl Search {
         Some(&locked.hashes).filter(|hashes| locked.version == *version && !hashes.is_empty())
     }
 
-    /// Returns `true` if the lock file allows the package with the `h1:` hash `contents`.
+    /// Returns `true` if the lock file allows a package. `contents` is the `h1:` hash of the
+    /// package's files. If the lock file lists hashes for `version`, they must include that hash or
+    /// the `zh:` hash of an archive that the package was unpacked from.
     fn is_allowed(&self, version: &Version, contents: &str) -> bool {
         self.locked_hashes(version).is_none_or(|hashes| {
             let archives = || {
@@ -232,8 +237,8 @@ impl Search {
     }
 
     fn verify(&self, version: &Version, dir: &Path) -> Result<Option<ProviderPackage>, Error> {
-        // Resolve symbolic links. Many working directories link to the same package, and can then
-        // share its cached digests.
+        // Resolve symbolic links before hashing, because digests are cached by path. Working
+        // directories that link to the same package then share its cache entries.
         let dir = absolute(dir)?;
         let mut files = BTreeMap::new();
         self.hash_files(&dir, "", &mut files)?;

@@ -187,7 +187,8 @@ async fn from_configured_sources(
     if let Some(installed) = from_servers(places, &request, &servers).await? {
         return Ok(installed);
     }
-    // No other source has the provider, so fall back to an installed version.
+    // No external directory or server supplied the provider. Search again, this time including the
+    // versions that are already installed in Anneal's plugin directory.
     let request = InstallRequest {
         replace: false,
         ..request
@@ -263,7 +264,8 @@ pub(super) fn newest<'a>(
     let fits = |package: &&Package| {
         package.platform == *places.platform() && constraint.allows(&package.version)
     };
-    // Reversed because `max_by` returns the last of several equal elements.
+    // Among packages with the same version, the first must win. `max_by` returns the last of
+    // several equal elements, so iterate in reverse.
     let fitting = packages.iter().filter(fits).rev();
     fitting.max_by(|one, other| one.version.cmp(&other.version))
 }

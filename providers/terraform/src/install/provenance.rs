@@ -14,27 +14,30 @@ use tempfile::NamedTempFile;
 use super::digest::hex;
 use super::sources::ProviderSources;
 
-/// The directory of records within the host directory.
+/// The subdirectory of the host directory that stores the `Provenance` records of packages.
 const RECORDS_DIR: &str = "provider-archives";
 
 /// The origin of the package with a given `h1:` hash. All digests are hex SHA-256.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Provenance {
-    /// Digests of the archives that unpacked to this package.
+    /// Digests of the zip archives from which this package has been unpacked.
     pub(super) archives: BTreeSet<String>,
-    /// Digests that the publisher signed for the same version, for all platforms.
+    /// Digests from the publisher's signed checksum list for this provider version. The list covers
+    /// the archives of all platforms.
     pub(super) signed: BTreeSet<String>,
 }
 
 impl Provenance {
-    /// Returns an empty record if the origin is unknown.
+    /// Loads the provenance of the package whose `h1:` hash is `contents`. Returns an empty value
+    /// if the record is missing or unreadable.
     pub(super) fn read(places: &ProviderSources, contents: &str) -> Self {
         let text = fs::read(path(places, contents)).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
-    /// Adds an archive to the record. A failed write is harmless, because the archive can be
-    /// downloaded again for verification.
+    /// Records that the package with the `h1:` hash `contents` was unpacked from the archive with
+    /// the digest `archive`. Write errors are harmless, because the archive can be downloaded again
+    /// for verification.
     pub(super) fn record(
         places: &ProviderSources,
         contents: &str,

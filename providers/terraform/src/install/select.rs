@@ -168,8 +168,8 @@ async fn newest_local(
     .await
 }
 
-/// Builds the selection for a local package, first installing the package unless it is already
-/// unpacked.
+/// Returns the `SelectedProvider` that identifies the build in a local package. An unpacked package
+/// is used in place. An archive or a bare executable is installed first.
 fn selection_for(
     places: &ProviderSources,
     request: &InstallRequest,
@@ -210,10 +210,11 @@ async fn find_or_download(
     })
 }
 
-/// Downloads the selected executable from another member or from a server.
+/// Downloads the selected provider executable from another member, or else from a registry or
+/// mirror.
 ///
-/// `other` is the error for a local build that had the right version but the wrong digest. If no
-/// download is found, that error is returned instead of "not found".
+/// If the caller found a local build with the right version but the wrong digest, `other` describes
+/// that mismatch. If no download is available, `other` is returned instead of a "not found" error.
 async fn download_selected(
     places: &ProviderSources,
     chosen: &SelectedProvider,
@@ -235,8 +236,9 @@ async fn download_selected(
         Ok(None) => other.unwrap_or_else(|| not_found_error(places, &request, &servers)),
         Err(error) => error,
     };
-    // If the download from other members failed too, return that error instead. A member that has
-    // the provider may be reachable again soon.
+    // No server supplied the provider. If the earlier download from other members failed with an
+    // error, report that error instead of the servers' error: a member that has the provider may be
+    // reachable again soon.
     from_peers?;
     Err(peers.annotate_missing(chosen, error))
 }

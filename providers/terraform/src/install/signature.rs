@@ -99,7 +99,8 @@ fn is_supported_signature(signature: &Signature) -> bool {
 
 fn is_supported_key(key: &impl VerifyingKey) -> bool {
     let is_supported_algorithm = match key.public_params() {
-        // The encoding starts with the length of the modulus in bits (RFC 9580, section 3.2).
+        // Read the RSA key size from the first two bytes of the encoded parameters, which hold the
+        // length of the modulus in bits (RFC 9580, section 3.2).
         PublicParams::RSA(params) => params.to_bytes().is_ok_and(|encoded| {
             let bits = encoded.first_chunk().copied().map(u16::from_be_bytes);
             bits.is_some_and(|bits| bits >= MIN_RSA_BITS)

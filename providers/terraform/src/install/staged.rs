@@ -230,8 +230,8 @@ impl StagedPackage {
                         return Ok(Err(DestinationOccupied));
                     }
                 }
-                // The exchange moves the old package into the staging directory, which is removed
-                // on drop.
+                // Atomically swap the staged package with the installed package. The old package
+                // ends up in the staging directory, which is removed on drop.
                 renameat_with(CWD, self.staging.path(), CWD, place, RenameFlags::EXCHANGE)
                     .map_err(|error| failed(error.into()))?;
             }

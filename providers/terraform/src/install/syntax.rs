@@ -52,7 +52,8 @@ type Read<T> = Result<T, String>;
 
 impl Reader<'_> {
     fn file(&mut self) -> Read<Vec<Item>> {
-        // A JSON file is a single top-level block.
+        // A file that starts with `{` is JSON, and its items end at the matching `}`. In an HCL
+        // file, the items extend to the end of the input.
         let items = if self.consume('{')? {
             self.items('}')?
         } else {

@@ -1,4 +1,5 @@
-//! Rebuilds the value of a nested block type or nested attribute.
+//! Helpers that replace the elements of a nested block or nested attribute value, while keeping its
+//! kind of collection, such as a list, set or map.
 
 use crate::schema::Nesting;
 use crate::value::{Data, Type, Value, list_of, map_of, set_of};

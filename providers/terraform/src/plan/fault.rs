@@ -10,7 +10,8 @@ const EXCERPT_CHARS: usize = 80;
 
 /// The violations found so far.
 pub(super) struct Violations<'s> {
-    /// The schema that identifies secrets, or `None` if every value is a secret.
+    /// The schema that determines which values are redacted in messages. If `None`, all values are
+    /// redacted.
     schema: Option<&'s Block>,
     pub(super) found: Vec<String>,
 }

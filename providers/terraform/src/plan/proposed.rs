@@ -18,7 +18,8 @@ pub fn proposed(block: &Block, prior: &Value, config: &Value) -> Value {
     item(block.into(), prior, config)
 }
 
-/// Merges a single object. A null or unknown configuration is returned unchanged.
+/// Builds the proposed new state of a single object by merging its configuration with its prior
+/// state. A null or unknown configuration is returned unchanged.
 fn item(of: Members<'_>, prior: &Value, config: &Value) -> Value {
     if config.is_null() || config.is_unknown() {
         return config.clone();
@@ -66,8 +67,11 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
     merge_collection(*nesting, attributes.into(), prior, config)
 }
 
-/// Returns `prior` with the attribute's type. An attribute taken from a null or unknown object has
-/// no type, and becomes a typed null or unknown value here.
+/// Ensures that an attribute's prior value has a type.
+///
+/// Reading an attribute of a null or unknown object yields an untyped value. Such a value is
+/// converted to a null or unknown value of the type that `schema` declares. Other values are
+/// returned unchanged.
 fn prior_value(schema: &Attribute, prior: &Value) -> Value {
     match (prior.ty().is_dynamic(), prior.is_null()) {
         (false, _) => prior.clone(),
@@ -76,7 +80,8 @@ fn prior_value(schema: &Attribute, prior: &Value) -> Value {
     }
 }
 
-/// Returns `true` if `value` contains a non-null attribute that only a configuration can set.
+/// Returns `true` if `value` contains a non-null attribute that is not computed. The provider
+/// cannot set such an attribute, so the user must have configured it.
 fn has_configured_values(
     nesting: Nesting,
     attributes: &BTreeMap<String, Attribute>,

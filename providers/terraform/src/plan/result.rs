@@ -27,7 +27,8 @@ impl Violations<'_> {
         let maps = planned.as_entries().zip(actual.as_entries());
         match (of, maps, planned.as_slice().zip(actual.as_slice())) {
             (Type::Dynamic, ..) => match planned.ty() {
-                // The plan did not fix the value's type either, so any value is accepted.
+                // Neither the schema nor the planned value has a concrete type, so accept any
+                // actual value.
                 Type::Dynamic => {}
                 of => self.compare(at, of, planned, actual),
             },

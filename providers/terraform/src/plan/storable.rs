@@ -43,10 +43,11 @@ fn many(nesting: Nesting, of: Members<'_>, value: &Value) -> Value {
     }
 }
 
-/// Drops the type information that `declared` supplies: lists and sets become tuples, maps become
-/// objects, and nulls become untyped. Parts declared as dynamic keep their types.
+/// Converts `value` to the type that would be inferred without a schema: lists and sets become
+/// tuples, maps become objects, and nulls become untyped. Parts that `declared` leaves dynamic keep
+/// their types.
 ///
-/// The state stores a type of this form with each collection of objects that have dynamic
+/// A stored state uses this form for the type of each collection whose objects have dynamic
 /// attributes.
 fn with_inferred_type(value: &Value, declared: &Type) -> Value {
     let part = |ty: Option<&Type>, value: &Value| {

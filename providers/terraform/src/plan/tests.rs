@@ -54,7 +54,8 @@ impl ValueGenerator<'_> {
         self.bytes.next().copied().unwrap_or(0)
     }
 
-    /// Returns a value of the block's implied type.
+    /// Generates a random value for `block`. A round trip through the wire encoding gives the value
+    /// exactly the type that the schema implies.
     fn typed(&mut self, block: &Block) -> Value {
         let of = block.implied_type();
         let wire = self

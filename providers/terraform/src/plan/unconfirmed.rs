@@ -18,13 +18,17 @@ pub(crate) struct FailedUpdate<'a> {
     pub(crate) planned: Option<&'a Value>,
     /// The state that the provider returned along with the error.
     pub(crate) returned: &'a Value,
-    /// The state and the unconfirmed state from before this attempt, if an earlier attempt also
-    /// failed.
+    /// Set if an earlier update failed too. Holds the two states that the object may have had since
+    /// then, as `[state if that update had no effect, state if it succeeded]`.
     pub(crate) earlier: Option<[&'a Value; 2]>,
 }
 
 impl FailedUpdate<'_> {
-    /// Returns the state to store and, if it differs, the unconfirmed state.
+    /// Returns the two states that the object may have after the failed update.
+    ///
+    /// The first is the state to store, which assumes that the planned changes had no effect. The
+    /// second is the unconfirmed state, which assumes that they were applied, or `None` if both
+    /// states are equal.
     pub(crate) fn split(&self, block: &Block) -> (Value, Option<Value>) {
         let mut state = self.returned.entries().clone();
         let mut unconfirmed = state.clone();
@@ -44,8 +48,11 @@ impl FailedUpdate<'_> {
         distinct(Value::object(state), Value::object(unconfirmed))
     }
 
-    /// Returns `true` if the provider claims to have applied a planned change to this attribute.
-    /// Always `false` for the id and for values generated during the call, which can be trusted.
+    /// Returns `true` if the failed update was meant to change the attribute `name`, and the
+    /// returned state shows a change. That change may not have reached the remote object.
+    ///
+    /// Always `false` for the id and for values that the provider generated during the call, which
+    /// can be trusted.
     fn is_claimed(&self, block: &Block, name: &str) -> bool {
         let prior = self.prior.part(name);
         let was_planned = match self.planned.map(|planned| planned.part(name)) {
@@ -58,8 +65,10 @@ impl FailedUpdate<'_> {
         name != "id" && was_planned && !self.returned.part(name).is_same(prior)
     }
 
-    /// If an earlier failure left this attribute with two possible values, returns the one that
-    /// differs from `stored`.
+    /// Returns the other value that the attribute `name` may have, besides `stored`.
+    ///
+    /// After an earlier failed update, the attribute may have either its old or its new value.
+    /// Returns `None` if no earlier update failed, or if those two values are equal.
     fn earlier_doubt(&self, name: &str, stored: &Value) -> Option<&Value> {
         let [one, other] = self.earlier?.map(|state| state.part(name));
         let differing = [one, other].into_iter().find(|it| !it.is_same(stored));
@@ -67,8 +76,12 @@ impl FailedUpdate<'_> {
     }
 }
 
-/// Returns the unconfirmed state after a refresh, or `None` if no value is in doubt any more. Both
-/// arguments are `[state, unconfirmed state]` pairs.
+/// Recomputes the unconfirmed state, which assumes that a failed update took effect, after a
+/// refresh.
+///
+/// `before` and `refreshed` are `[state, unconfirmed state]` pairs. An attribute stays in doubt
+/// only if its two values differ in both pairs. Returns `None` if no attribute is in doubt any
+/// more.
 pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> Option<Value> {
     let mut unconfirmed = refreshed[0].entries().clone();
     for (name, value) in &mut unconfirmed {
@@ -79,8 +92,12 @@ pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> 
     distinct(refreshed[0].clone(), Value::object(unconfirmed)).1
 }
 
-/// Builds a prior state that makes the next plan write every unconfirmed value again. Takes values
-/// from `state` where `planned` already changes them, and from `unconfirmed` elsewhere.
+/// Builds the prior state from which to plan the retry of a failed update.
+///
+/// `state` assumes that the update had no effect, and `unconfirmed` assumes that the update
+/// succeeded. A provider writes only values that differ from the prior state. So wherever `state`
+/// already equals `planned`, the result takes the value from `unconfirmed`, to make the provider
+/// write uncertain values again.
 pub(crate) fn prior_for_retry(
     of: &Type,
     state: &Value,

@@ -30,7 +30,8 @@ use crate::wire::{RawState, UpgradeResourceStateRequest, ValidateConfigRequest};
 /// Timeout for validating the properties of a single resource.
 const VALIDATE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The types of a selected provider that a template uses.
+/// The schemas of the resource types that a template uses from a single provider plugin, and the
+/// connection for validating their properties.
 pub(crate) struct PluginTypes {
     hosted: Arc<PluginProvider>,
     program: Arc<InstalledPlugin>,
@@ -187,8 +188,9 @@ impl Provider for PluginTypes {
         match validation.unwrap_or_else(|_| Err(timed_out())) {
             Ok(problems) => problems,
             Err(failure) => {
-                // Skipping is safe, because the properties are validated again before any change is
-                // applied.
+                // The plugin could not validate the properties, so log a warning and report no
+                // problems. This is safe because the properties are validated again before any
+                // change is applied.
                 let failure = self.sandbox.mask(&failure.message);
                 tracing::warn!(type_name, %failure, "skipping validation: the provider is unavailable");
                 Vec::new()

@@ -52,8 +52,9 @@ impl Router {
             }
             LostProvisioning::Failed(cause) => cause,
         };
-        // A built-in type needs properties to reconstruct its object. Pass an empty map if the
-        // properties are no longer known, so that the object is still recorded as tainted.
+        // The probe of a built-in type such as `terraform_data` rebuilds the object from the
+        // properties of the create. If those properties are no longer known, pass an empty map, so
+        // that the probe still returns an object to mark as tainted.
         let none = Values::new();
         let fallback = is_builtin(&ctx.config).then_some(&none);
         let aim = Some(Aim {
@@ -78,13 +79,15 @@ impl Provider for Router {
         _properties: &Values,
         _unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        // Validation happens in `offline`, which knows the types that the template uses.
+        // Properties are validated by `offline::PluginTypes` instead, which has loaded the schemas
+        // of the types that the template uses.
         Vec::new()
     }
 
     fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        // Only a clear conflict, such as two different regions, counts as a move. If a key is set
-        // on only one side, `resolve_target` decides later by reading the object.
+        // Treat objects as moved only if both configurations set the region, project or account,
+        // and the values differ. If only one configuration sets such a key, `resolve_target`
+        // decides later by reading the object.
         !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
     }
 

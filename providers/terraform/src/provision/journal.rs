@@ -25,7 +25,8 @@ pub(super) enum Progress {
     Failed(String),
 }
 
-/// Returns the record's path within the host directory. Encryption is bound to this path.
+/// Returns the path of the call's progress file, relative to the host directory. An encrypted file
+/// can be decrypted only with the path for which it was written.
 fn relative_path(ctx: &CallContext) -> String {
     format!("{DIRECTORY}/{}", ctx.idempotency_key)
 }
@@ -36,7 +37,8 @@ fn failure(ctx: &CallContext, error: &dyn std::fmt::Display) -> Failure {
     Failure::unknown_outcome(FailureClass::Transient, message)
 }
 
-/// Replaces the call's record durably.
+/// Durably writes `progress` to the progress file of this create call, replacing the previous
+/// content.
 pub(super) async fn write(ctx: &CallContext, progress: Progress) -> Result<(), Failure> {
     let plain = serde_json::to_vec(&progress).map_err(|error| failure(ctx, &error))?;
     let relative = relative_path(ctx);
@@ -57,7 +59,8 @@ pub(super) async fn write(ctx: &CallContext, progress: Progress) -> Result<(), F
     written.map_err(|error| failure(ctx, &error))
 }
 
-/// Returns the call's record, or `None` if no provisioner has started on this host.
+/// Reads how far the provisioners of this create call got. Returns `None` if no provisioner has
+/// started on this host.
 pub(super) async fn read(ctx: &CallContext) -> Result<Option<Progress>, Failure> {
     let relative = relative_path(ctx);
     let path = ctx.host_dir.join(&relative);
@@ -66,7 +69,8 @@ pub(super) async fn read(ctx: &CallContext) -> Result<Option<Progress>, Failure>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         stored => stored.map_err(|error| failure(ctx, &error))?,
     };
-    // A record that cannot be decrypted still proves that a provisioner started.
+    // The file exists, so a provisioner has started. If the file cannot be decrypted or parsed,
+    // fall back to `Progress::Started`.
     let plain = ctx.seals.unseal(relative.as_bytes(), stored).ok();
     let progress = plain.and_then(|plain| serde_json::from_slice(&plain).ok());
     Ok(Some(progress.unwrap_or(Progress::Started)))

@@ -40,8 +40,8 @@ impl Resource<'_> {
         let mut current = applied.clone();
         for name in drifted.unwrap_or_else(|| applied.keys().cloned().collect()) {
             let attribute = block.attributes.get(&name);
-            // An unset computed attribute need not be copied, because the provider keeps its
-            // current value anyway.
+            // Skip write-only attributes, and computed attributes that the configuration leaves
+            // unset. The provider keeps the current value of an unset computed attribute anyway.
             let is_unset = applied.get(&name).is_none_or(Json::is_null);
             if attribute.is_some_and(|it| it.write_only || (it.computed && is_unset)) {
                 continue;
@@ -60,8 +60,9 @@ impl Resource<'_> {
         }))
     }
 
-    /// Returns the attributes that applying `applied` again would change, or `None` if the provider
-    /// cannot plan that.
+    /// Returns the names of the top-level attributes that have drifted from `applied`, the last
+    /// applied properties. Drift is found by planning those properties against the object. Returns
+    /// `None` if planning fails.
     async fn drifted_attributes(
         &self,
         object: &ExistingObject,

@@ -36,7 +36,9 @@ impl Resource<'_> {
         };
         let is_set = |name| known.part(name).as_str().is_some_and(|it| !it.is_empty());
         let mut changes = differences(&self.schema.block, &known, &found.state).into_iter();
-        // The first read after a create fills in many null attributes, so ignore those changes.
+        // The object is the same if it has a globally unique attribute, which `verify_same_object`
+        // has compared. Otherwise all stored values must match. Stored nulls are exempt, because
+        // the first read after a create fills in many of them.
         Ok(UNIQUE_ATTRIBUTES.into_iter().any(is_set) || changes.all(|(_, was, _)| was.is_null()))
     }
 
@@ -73,8 +75,9 @@ impl Resource<'_> {
             return Ok(Err("the object no longer exists".to_owned()));
         };
         let after = object.state.to_json();
-        // In a different account or region, the provider may find an unrelated object with the same
-        // name.
+        // Compare the globally unique attributes before and after the refresh. If the provider is
+        // configured for another account or region, the refresh may have found an unrelated object
+        // with the same name.
         for name in UNIQUE_ATTRIBUTES {
             let of = |state: &Json| state.get(name).and_then(Json::as_str).map(str::to_owned);
             if let (Some(before), Some(after)) = (of(&before), of(&after))
@@ -114,7 +117,9 @@ impl Resource<'_> {
         let response = self.session.client.import(&request).await;
         let response = response.map_err(|error| self.call_failure(&error))?;
         if let Some(provider_error) = error_summary(&response.diagnostics) {
-            // Throttling and rejected credentials do not indicate whether the object exists.
+            // Report an import error as permanent, unless the request was throttled or its
+            // credentials were rejected. Those two errors reveal nothing about whether the object
+            // exists.
             let is_throttled = classify_error(&provider_error) == FailureClass::Quota;
             return Err(
                 match is_throttled || is_authentication_error(&provider_error) {

@@ -19,7 +19,8 @@ pub(super) const UPDATE_FAILED: &str =
     "an in-place update failed, and the provider now plans a replacement";
 
 impl Resource<'_> {
-    /// Creates a guard that blocks replacement until `config` or the provider's version changes.
+    /// Creates the marker that keeps automatic retries from replacing an object after a failure.
+    /// The marker applies until `config` or the provider's version changes.
     pub(super) fn replace_guard(&self, config: &Value, cause: &str) -> ReplaceGuard {
         ReplaceGuard {
             request: self.request_digest(config),
@@ -27,8 +28,9 @@ impl Resource<'_> {
         }
     }
 
-    /// Fails if the object has a guard and neither the configuration nor the provider has changed
-    /// since the failure.
+    /// Keeps an automatic retry from replacing an object. Fails if an earlier failure left a
+    /// `ReplaceGuard` on the object, and neither the configuration nor the provider has changed
+    /// since.
     pub(crate) fn check_replaceable(
         &self,
         object: &ExistingObject,

@@ -8,7 +8,9 @@ use crate::stored::StoredObject;
 use crate::wire::{ResourceIdentityData, UpgradeResourceIdentityRequest};
 
 impl Resource<'_> {
-    /// Returns the schema version and the JSON of an identity that can be stored.
+    /// Converts a resource identity from the provider into its stored form, `(identity schema
+    /// version, JSON)`. Returns `None` if the type has no identity schema, or if the identity is
+    /// missing, unknown or entirely null.
     pub(super) fn identity_to_store(
         &self,
         identity: Option<&ResourceIdentityData>,

@@ -31,7 +31,8 @@ impl Resource<'_> {
         let (Some(schema), Some(name)) = (schema, name_of(config)) else {
             return Ok(None);
         };
-        // Some types can be listed only with a required filter, such as a parent object.
+        // Build a list request without a filter. Give up if the type requires a filter, such as a
+        // parent object.
         let Ok(no_filter) = configuration(&schema.block, &Values::new(), &[]) else {
             return Ok(None);
         };

@@ -49,9 +49,9 @@ impl Resource<'_> {
         let response = match outcome {
             Outcome::Answered(Ok(response)) => response,
             Outcome::Answered(Err(CallError::Gone { begun: false, .. })) => return Ok(None),
-            // This host ran the create but has no usable response, so let the operator decide. A
-            // search by name could find another owner's object, and is used only if the original
-            // host is unavailable.
+            // This host ran the create but has no usable response, so the operator must state
+            // whether the object exists. Do not search by name, which could find another owner's
+            // object. That search is reserved for when the host that ran the create is unavailable.
             Outcome::Answered(Err(error)) if ctx.host_bound => {
                 let message = format!("{}: {error}", self.provider());
                 return Err(Failure::cannot_tell(message));
@@ -82,8 +82,8 @@ impl Resource<'_> {
         }
         let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
         let config = config.filter(|_| !has_failed);
-        // The original plan was not stored, so plan again. The protocol requires plans to be
-        // repeatable.
+        // The result of the create must be checked against its plan, but that plan was not stored.
+        // Plan the create again; the plugin protocol requires plans to be repeatable.
         let planned = match &config {
             Some(config) => self.plan(None, config.clone()).await.ok(),
             None => None,
@@ -101,8 +101,9 @@ impl Resource<'_> {
         }))
     }
 
-    /// Waits for a lost call to finish and returns the realm in which the call ran, if this host
-    /// recorded the realm.
+    /// Waits until the lost call with the idempotency key `key` has finished. Returns the realm
+    /// (region, project or account) that the call targeted, or `None` if this host did not record
+    /// the realm.
     pub(crate) async fn lost_realm(&self, key: &str) -> Result<Option<String>, Failure> {
         self.wait_for_lost_call(key).await?;
         let realm = self.session.client.realm_of(key).await;
@@ -148,7 +149,8 @@ impl Resource<'_> {
     /// declared identity and agrees with the declared properties. If none matches, the engine
     /// proceeds with a create, which the cloud rejects if the name is taken.
     pub(crate) async fn find_leftover(&self, wanted: &Values) -> Result<Option<String>, Failure> {
-        // During a preview, some required properties may still be unknown.
+        // Skip the search if the properties do not form a valid configuration. This can happen
+        // during a preview, when required properties may still be unknown.
         let Ok(config) = self.config(wanted, &[]) else {
             return Ok(None);
         };
@@ -176,7 +178,9 @@ impl Resource<'_> {
         };
         let config = self.config(wanted, &[])?;
         let mut search = self.search(wanted, config.clone()).await?;
-        // Listing is the last resort. If that fails too, the operator has to decide.
+        // If the direct search was inconclusive or denied, list all objects of the type and look
+        // for a match. If listing finds no match either, the operator must state whether the object
+        // exists.
         if matches!(
             search,
             SearchResult::Inconclusive(_) | SearchResult::Denied(_)
@@ -203,7 +207,8 @@ impl Resource<'_> {
             (Some(identity), _) => match self.find("", Some(identity)).await {
                 Ok(Some(object)) => object,
                 Ok(None) => return Ok(SearchResult::Absent),
-                // Many providers report a missing object as an import error.
+                // Treat a permanent import error as inconclusive. Many providers return such an
+                // error for a missing object, but the error could also have another cause.
                 Err(failure) if failure.class == FailureClass::Permanent => {
                     return Ok(SearchResult::Inconclusive(format!(
                         "the search failed: {}",

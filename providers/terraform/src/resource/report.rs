@@ -63,7 +63,8 @@ impl Resource<'_> {
     ) -> Result<Observed, Failure> {
         let mut found = Vec::new();
         if self.is_moved {
-            // The realm may be secret, so redact both values.
+            // Report the changed region, project or account as a difference. These settings may
+            // come from secrets, so redact the old and the new value.
             let secret = || Json::from("******");
             found.push(PropertyDifference {
                 path: realm_path(),

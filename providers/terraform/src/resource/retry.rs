@@ -1,6 +1,7 @@
-//! Refreshes and plans an object whose last update failed or lost its engine.
+//! Refreshes and plans an object after an update that failed, or whose engine died.
 //!
-//! `plan/unconfirmed.rs` explains why such an object can have two states.
+//! The update may or may not have taken effect, so the object can have two candidate states. See
+//! `plan/unconfirmed.rs`.
 
 use anneal_provider::{Failure, Values};
 
@@ -13,7 +14,8 @@ use crate::value::{Value, ValueExt as _, null};
 use crate::wire::ApplyResourceChangeResponse;
 
 impl ExistingObject {
-    /// Returns the state and the unconfirmed state, if an unconfirmed state exists.
+    /// Returns the two states that the object may have after a failed update, as `[state if the
+    /// update had no effect, state if it succeeded]`. Returns `None` if the state is certain.
     pub(super) fn both_states(&self) -> Option<[&Value; 2]> {
         Some([&self.state, self.unconfirmed.as_ref()?])
     }
@@ -34,14 +36,15 @@ impl Resource<'_> {
                 unconfirmed: still_unconfirmed(before, [&found.state, &other.state]),
                 ..found
             }),
-            // The failed update may have changed an attribute that the provider uses to locate the
-            // object, so use whichever read found it.
+            // The object was read twice, using its states from before and after the failed update.
+            // The update may have changed an attribute by which the provider locates the object, so
+            // use whichever read found the object.
             (found, other) => found.or(other),
         })
     }
 
-    /// Plans the change from the object's current state to `config`, including any unconfirmed
-    /// values.
+    /// Plans the change from the object's current state to `config`. If a failed update may or may
+    /// not have applied some values, the plan writes those values again.
     pub(crate) async fn plan(
         &self,
         object: Option<&ExistingObject>,
@@ -60,8 +63,9 @@ impl Resource<'_> {
         }
         let config = planned.config.clone();
         let retry = self.plan_from(&prior, Some(object), config).await?;
-        // Keep the original plan if writing the unconfirmed values again would force a replacement.
-        // Doubt about a value is not enough reason to replace the object.
+        // `retry` also rewrites the values that a failed update may or may not have applied. If
+        // rewriting them would force a replacement, use the original plan: an uncertain value does
+        // not justify replacing the object.
         Ok(if retry.requires_replace.is_empty() {
             retry
         } else {
@@ -80,8 +84,9 @@ impl Resource<'_> {
     ) -> Result<ExistingObject, Failure> {
         let before = self.load_stored(stored).await?;
         let state = self.read_wire(response.new_state.as_ref()).ok();
-        // Use the response only if the schema version is unchanged. Otherwise it is unclear which
-        // version the response conforms to.
+        // Ignore the response if the provider's schema version has changed since the object was
+        // stored. The lost update could have run under either version, so its state cannot be
+        // decoded reliably.
         let is_same_schema = stored.schema_version == self.schema.version;
         let Some(returned) = state.filter(|it| is_same_schema && !it.is_null()) else {
             return Ok(before);

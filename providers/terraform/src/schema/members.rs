@@ -74,7 +74,8 @@ impl<'s> Members<'s> {
     }
 }
 
-/// Skips the index or key step of a path if `nesting` is a collection.
+/// Converts a path into a collection to a path into one of its elements, by dropping the leading
+/// index or key. Returns `steps` unchanged if `nesting` is not a collection.
 pub(super) fn into_item(nesting: Nesting, steps: &[Step]) -> &[Step] {
     match nesting {
         Nesting::List | Nesting::Set | Nesting::Map => steps.get(1..).unwrap_or(&[]),

@@ -19,7 +19,8 @@ pub(crate) struct Host {
     pub(crate) seals: Seals,
 }
 
-/// A call context, together with the lease sender that an engine would hold.
+/// The context of a provider call in a test. The test plays the engine, and sets the expiry time of
+/// the call's lease through `lease`.
 pub(crate) struct Call {
     pub(crate) ctx: CallContext,
     pub(crate) lease: watch::Sender<BootTime>,
