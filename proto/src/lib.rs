@@ -6,8 +6,8 @@
 
 pub mod codes;
 
-/// The id given to a signal that reaches a scaling policy while its stack is suspended. Scaling
-/// ignores signals with this id.
+/// The id given to a signal that a scaling policy receives while its stack is suspended. A signal
+/// with this id never triggers scaling.
 pub const SUSPENDED_SIGNAL_ID: &str = "ignored-while-suspended";
 
 /// The client API, `anneal.v1`.

@@ -38,7 +38,7 @@ impl MaxDuration {
     }
 }
 
-/// A total is logged each time it crosses a multiple of this many bytes.
+/// A `ByteCounter` logs its total each time the total crosses a multiple of this many bytes.
 const LOG_INTERVAL_BYTES: u64 = 16 << 10;
 
 /// Cumulative byte counter.

@@ -111,13 +111,15 @@ impl TracedCall {
 
 /// Records the response status on `span`. Client errors do not mark the span as failed.
 fn record_status<B>(span: &mut BoxedSpan, response: &Response<B>) {
-    // A gRPC response with a body carries its status in the trailers, so the header may be absent.
+    // Use the `grpc-status` header if present, and the HTTP status otherwise. A gRPC response with
+    // a body lacks the header, because its status is in the trailers.
     let code = response.headers().get("grpc-status");
     let code = code.and_then(|code| code.to_str().ok()?.parse::<i64>().ok());
     let is_server_error = match code {
         Some(code) => {
             span.set_attribute(KeyValue::new("rpc.grpc.status_code", code));
-            // Unknown, deadline exceeded, unimplemented, internal, unavailable, data loss.
+            // These gRPC codes count as server errors: `UNKNOWN`, `DEADLINE_EXCEEDED`,
+            // `UNIMPLEMENTED`, `INTERNAL`, `UNAVAILABLE` and `DATA_LOSS`.
             matches!(code, 2 | 4 | 12..=15)
         }
         None => {

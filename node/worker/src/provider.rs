@@ -157,7 +157,7 @@ impl Drop for CancelOnDrop<'_> {
 /// templates.
 pub struct WorkerProvider {
     schemas: Vec<TypeSchema>,
-    /// Names of the types that implement reads.
+    /// Names of the resource types for which the worker can read an object's current state.
     read: Vec<String>,
     calls: Option<Arc<WorkerCalls>>,
 }
@@ -256,8 +256,8 @@ impl Provider for WorkerProvider {
         &self.schemas
     }
 
-    /// Workers choose their own ids, so equal ids are only taken to mean the same object if the
-    /// type and properties are equal too.
+    /// Workers choose their own physical ids, which may not be unique. Two instances therefore
+    /// refer to the same object only if their ids, types and properties are all equal.
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         match request.instance.properties {
             Some(properties) => IdScope::Shared {
@@ -355,7 +355,8 @@ impl Provider for WorkerProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // This method is unused, because `look` delegates the entire probe to the worker.
+        // Never called. `look` is overridden below, so that the worker itself finds the object
+        // after an interrupted call.
         Ok(None)
     }
 

@@ -173,7 +173,7 @@ fn property(property: &proto::Property) -> Result<PropertySchema, String> {
     };
     let mut schema = PropertySchema::new(name, &[kind], &property.description).on_change(update);
     schema.required = property.required;
-    // For workers, null is an ordinary value.
+    // Pass an explicit null to the worker unchanged, like any other property value.
     schema.null = Some(serde_json::Value::Null);
     schema.secret = property.secret;
     if !property.default_json.is_empty() {

@@ -67,8 +67,8 @@ fn record(release: &Path) {
         .expect("failed to write the recording");
 }
 
-/// The public API package, whose names must also stay stable. In the other packages, only numbers
-/// and types are compared.
+/// The protobuf package of the public API. The compatibility check compares field names, numbers
+/// and types in this package, but only numbers and types in the others.
 const PUBLIC_PACKAGE: &str = "anneal.v1";
 
 /// Returns a line for each declaration that clients or peers depend on. File names are omitted, so

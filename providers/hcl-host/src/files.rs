@@ -12,14 +12,15 @@ use anneal_terraform::FileAccess;
 /// `filebase64sha256`, take up to 250 MB.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
-/// The command that evaluates expressions, which determines the results of impure functions.
+/// The command for which expressions are evaluated. The phase decides whether functions such as
+/// `timestamp` and `uuid` return a real value or an unknown value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// `timestamp`, `plantimestamp`, `uuid` and `bcrypt` are unknown.
     Validate,
     /// Only `plantimestamp` is known.
     Plan,
-    /// All results are known.
+    /// `timestamp`, `plantimestamp`, `uuid` and `bcrypt` all return real values.
     Console,
 }
 

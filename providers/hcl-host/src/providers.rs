@@ -45,8 +45,9 @@ use session::Session;
 /// The providers that a configuration uses, with the versions that it accepts.
 pub type Requirements = BTreeMap<ProviderAddress, VersionConstraints>;
 
-/// The providers that the objects in a stack's state use. Each value identifies the plugin that was
-/// selected earlier (see [`Plugins::program`]), if known.
+/// The Terraform providers that a stack's existing objects use. Each provider maps to the JSON that
+/// identifies its previously selected plugin build (see [`Plugins::program`]), or to `None` if the
+/// build is unknown.
 pub type StoredPrograms = BTreeMap<ProviderAddress, Option<serde_json::Value>>;
 
 /// The provider plugins of a configuration. Dropping this value stops their processes, or returns
@@ -113,12 +114,14 @@ impl Plugins {
         }
     }
 
-    /// Returns the JSON value for `$program`, which tells engines which plugin build to run for
-    /// `provider`. Also makes the plugin's package available to the engines of this host.
+    /// Returns JSON that identifies the plugin build selected for `provider`. Engines receive this
+    /// value as `$program` and run the same build. Also makes the plugin's package available to the
+    /// engines of this host.
     ///
     /// # Errors
     ///
-    /// Returns an error if the provider is not required or cannot be installed.
+    /// Returns an error if the configuration does not require the provider, or if the provider
+    /// cannot be installed.
     pub fn program(&self, provider: &ProviderAddress) -> Result<serde_json::Value, String> {
         if provider.is_builtin() {
             return Ok("builtin".into());

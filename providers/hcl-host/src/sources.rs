@@ -11,7 +11,7 @@ use anneal_terraform::FileAccess;
 /// sources, and the largest public modules have less than 1 MiB.
 const MAX_TOTAL_BYTES: usize = 128 << 20;
 
-/// Reads files by their paths from the root module.
+/// Reads the files of a Terraform configuration. Paths are relative to the root module's directory.
 pub struct Reader<'a> {
     root: &'a Path,
     files: FileAccess,

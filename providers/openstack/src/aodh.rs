@@ -230,8 +230,9 @@ impl ResourceType for Alarm {
     }
 
     async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
-        // For a type without a `name` property, adoption looks for the generated name in the
-        // description. Copy each candidate's name into that field, and keep the ownership tag.
+        // Alarm types have no `name` property, so adoption expects the resource's generated name in
+        // the description. In the returned JSON, replace each candidate's description with its name
+        // followed by its ownership tag.
         let labelled = |mut alarm: Value| {
             let name = alarm["name"].as_str()?;
             let description = alarm["description"].as_str()?;

@@ -15,7 +15,8 @@ use crate::cloud::listing::{Collection, malformed};
 use crate::cloud::{Cloud, Service};
 use crate::object::{Call, ResourceType};
 
-/// For both collections, `key` is the field that holds an object's URL.
+/// Barbican's secrets. Here and in `CONTAINERS`, `Collection::key` names the field that holds an
+/// object's URL, such as `secret_ref`, instead of a JSON envelope.
 const SECRETS: Collection =
     Collection::plain(Service::KeyManager, "secrets", "secret_ref", "secrets");
 const CONTAINERS: Collection = Collection::plain(
@@ -83,7 +84,8 @@ fn declared<'a>(properties: &'a Values, name: &str) -> Option<&'a str> {
     text.filter(|text| !text.is_empty())
 }
 
-/// Returns the declared name, or the generated name.
+/// Returns the template's `name` property, or the name that Anneal generates for the instance if
+/// the property is unset.
 fn name(call: &Call<'_>, properties: &Values) -> String {
     declared(properties, "name").map_or_else(|| physical_name(call.ctx), str::to_owned)
 }
@@ -154,8 +156,9 @@ fn is_created_by_caller(call: &Call<'_>, object: &Value) -> bool {
     object["creator_id"].is_null() || object["creator_id"].as_str() == user
 }
 
-/// Returns the error for an object that matches the resource but has no ownership tag. An
-/// interrupted create may have produced the object, so the operator must decide.
+/// Returns the error for an object that matches the resource but has no ownership tag. Anneal
+/// cannot determine whether its own interrupted request created the object, so the error asks the
+/// operator to run `anneal resource resolve`.
 fn unproven(object: &Value) -> Failure {
     Failure::cannot_tell(format!(
         "{} matches this resource but has no ownership tag; check whether it belongs to this \

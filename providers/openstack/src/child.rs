@@ -18,8 +18,8 @@ use crate::ordering::{ImplicitDependency, comes_after};
 /// Describes a nested resource type.
 pub(crate) struct ChildType {
     pub(crate) descriptor: TypeDescriptor,
-    /// The name of the property that refers to the parent. The second element is the kind of object
-    /// to look up, if the parent can be specified by name.
+    /// How the template refers to the parent object, as `(property name, kind of parent)`. The kind
+    /// is used to resolve a name to an ID, and is `None` if the property accepts only IDs.
     pub(crate) parent: (&'static str, Option<Named>),
     pub(crate) after: &'static [ImplicitDependency],
     /// Whether the object must be deleted before its replacement is created.
@@ -39,8 +39,9 @@ impl ChildType {
     }
 }
 
-/// Returns the physical ID for an import ID, or `None` if the ID names another parent. Heat exports
-/// only the child's ID.
+/// Converts the import ID of a nested object to the physical ID `PARENT:CHILD`. Accepts that form,
+/// or just `CHILD`, as Heat exports it. Returns `None` if `given` names a parent other than
+/// `parent`.
 pub(crate) fn child_import_id(parent: &str, given: &str) -> Option<String> {
     match given.split_once(':') {
         Some((named, _)) => (named == parent).then(|| given.to_owned()),

@@ -70,7 +70,7 @@ impl Cloud {
         })
     }
 
-    /// Returns a future that completes when reads may be sent.
+    /// Returns a future that waits out any pause on reads that a 429 or 503 response has caused.
     fn after_backoff(self: &Arc<Self>) -> impl Future<Output = ()> + use<> {
         let cloud = Arc::clone(self);
         async move { cloud.backoff.wait().await }
@@ -140,8 +140,9 @@ impl Clouds {
     }
 }
 
-/// Returns the cache key of a session. A namespace with a policy or secrets has its own sessions,
-/// which are not reused after a secret is rotated or host access is withdrawn.
+/// Returns the key under which a Keystone session is cached. If the namespace has a policy or
+/// secrets, the key includes the namespace, its secrets and its access rules. Rotating a secret or
+/// withdrawing host access therefore forces a new session.
 fn session_key(config: &Value, sandbox: &Sandbox) -> String {
     let Some(namespace) = sandbox.namespace() else {
         return config.to_string();
@@ -151,8 +152,8 @@ fn session_key(config: &Value, sandbox: &Sandbox) -> String {
         sandbox.has_user(),
         sandbox.allows_host_access(),
     );
-    // A key without a namespace is plain JSON. The `#` prefix keeps this key from colliding with
-    // such a key.
+    // Sessions that are not specific to a namespace use plain JSON as their cache key. JSON cannot
+    // start with `#`, so the prefix prevents collisions with those keys.
     format!("#{}", json!([namespace, rules, sandbox.secrets(), config]))
 }
 
@@ -173,8 +174,9 @@ pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>
     )
 }
 
-/// Old URLs of the session's services. A URL is added when an object that was stored with that URL
-/// is found at the service's current URL.
+/// URLs from which the session's services are known to have moved. Anneal records the service URL
+/// with each object. If the object is later found at a different URL, the recorded URL is added to
+/// this set.
 #[derive(Default)]
 pub(crate) struct FormerEndpoints(Mutex<BTreeSet<(Service, String)>>);
 

@@ -62,7 +62,8 @@ pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![Box::new(Zone), Box::new(RecordSet)]
 }
 
-/// Returns the start of `description` that leaves room for the ownership tag.
+/// Removes any ownership tag from `description`, and truncates the text so that the text plus a new
+/// tag fits within `DESCRIPTION_MAX_CHARS`.
 fn shortened(call: &Call<'_>, description: Option<&Value>) -> Value {
     let room = DESCRIPTION_MAX_CHARS.saturating_sub(format_tag(call.ctx).len() + 1);
     let text = strip_tag(description.and_then(Value::as_str).unwrap_or_default());
@@ -70,7 +71,8 @@ fn shortened(call: &Call<'_>, description: Option<&Value>) -> Value {
     text.trim_end().into()
 }
 
-/// Converts the selected properties to the request fields that both types share.
+/// Converts the properties in `wanted` to request fields for a zone or record set. The description
+/// is truncated to leave room for the ownership tag.
 async fn common_fields(
     call: &Call<'_>,
     descriptor: &TypeDescriptor,
@@ -85,7 +87,8 @@ async fn common_fields(
     Ok(body)
 }
 
-/// Compares a property for an import. A description also matches in its shortened form.
+/// Compares a declared property with the object being imported. Descriptions are truncated to make
+/// room for the ownership tag, so two descriptions match if they are equal after truncation.
 async fn compare(
     kind: &dyn ResourceType,
     call: &Call<'_>,
@@ -325,7 +328,8 @@ impl ResourceType for RecordSet {
     ) -> Result<UpdateOutcome, Failure> {
         let mut body = self.fields(call, properties, Some(changed)).await?;
         if changed.contains("ttl") {
-            // A record set with a null TTL inherits the TTL of its zone.
+            // If `ttl` was removed from the template, send null, which makes the record set inherit
+            // the TTL of its zone.
             body.entry("ttl").or_insert(Value::Null);
         }
         update(call, RECORD_SETS, object, body).await
@@ -342,7 +346,7 @@ impl ResourceType for RecordSet {
 
     fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
-            // Designate returns the records in no particular order.
+            // Compare the records as a set, because Designate returns them in no particular order.
             "records" => Some(json!(string_set(object.get("records")))),
             _ => field_value(&RECORD_SET, object, property),
         }

@@ -98,14 +98,16 @@ impl Flow<'_> {
         let name_only = BTreeSet::from(["name".to_owned()]);
         update_fields(self.kind, &self.call, &object, properties, &name_only)
             .await
-            // The object's ID is known, so the rename can safely be repeated.
+            // Report any failure as having had no effect, even if the rename may have succeeded.
+            // The object's ID is known, so repeating the rename is safe.
             .map_err(|failure| Failure::nothing_done(failure.class, failure.message))?;
         object["name"] = name.clone();
         Ok(object)
     }
 
-    /// Reclassifies a failure that occurred after the object was created, so that the object is not
-    /// leaked.
+    /// Converts an error from a step that follows a successful create request, so that Anneal does
+    /// not lose track of the new object. The result either carries the object's ID or reports an
+    /// unknown outcome, which triggers a probe.
     fn failure_after_create(
         &self,
         physical_id: &str,
@@ -114,7 +116,8 @@ impl Flow<'_> {
     ) -> Failure {
         let retry_after = failure.retry_after;
         match (failure.class, &failure.verdict) {
-            // The object may still become ready, and the next probe will find it.
+            // The object may still become ready. Report an unknown outcome, so that Anneal probes
+            // the cloud and finds the object before retrying.
             (FailureClass::Aborted, _) | (FailureClass::Transient, FailureEffect::Unknown) => {
                 Failure::unknown_outcome(failure.class, failure.message).after(retry_after)
             }
@@ -148,9 +151,9 @@ impl Flow<'_> {
         }
     }
 
-    /// Fills in the type-specific data (`record.own`) of an object whose create was interrupted.
-    /// The data is derived from `wanted`, on the assumption that all requests after the initial
-    /// create request took effect.
+    /// Reconstructs the type-specific data (`record.own`) that an interrupted create never
+    /// recorded. The data is derived from the declared properties, `wanted`, assuming that every
+    /// follow-up request of the create took effect.
     async fn with_type_data(
         &self,
         mut record: ObjectRecord,
@@ -321,8 +324,8 @@ impl Flow<'_> {
                     .into_iter()
                     .map(|difference| top_level_name(&difference.path)),
             ),
-            // The previously applied properties are unknown, so apply every differing property that
-            // can change in place.
+            // No record of the last applied properties exists, so compare the template directly
+            // with the object. Update each property that differs and can change in place.
             None => changed.extend(
                 properties
                     .iter()
@@ -339,7 +342,8 @@ impl Flow<'_> {
             changed.remove(restore::PROPERTY);
         }
         if known.is_none() && self.stage(&object) == Stage::Failed {
-            // The object failed before its creation completed and will not recover, so replace it.
+            // Replace an object that entered an error status before its creation completed. Such an
+            // object will not recover.
             return Ok(needs_replace(vec!["status".to_owned()]));
         }
         let has_failed = self.stage(&object) == Stage::Failed;
@@ -385,8 +389,9 @@ impl Flow<'_> {
             && !self.is_unchangeable(property)
     }
 
-    /// Removes from `declared` the properties whose text changed but which still refer to the same
-    /// object, such as a network that is now specified by ID instead of by name.
+    /// Filters `declared`, the list of properties that changed in the template. A property is
+    /// dropped if its new value refers to the same object as before, such as a network now
+    /// specified by ID instead of by name.
     async fn drop_equivalent_references(
         &self,
         object: &Value,
@@ -421,8 +426,8 @@ impl Flow<'_> {
         Ok(())
     }
 
-    /// Returns whether changing `property` may force a replacement even though the service does not
-    /// report its current value.
+    /// Returns whether `property` meets two conditions: changing the property may force a
+    /// replacement, and the service does not report its current value.
     fn is_hidden(&self, object: &Value, property: &str) -> bool {
         let known = self.call.schema.property(property);
         known.is_some_and(|known| known.update == OnChange::Depends)
@@ -479,8 +484,8 @@ impl Flow<'_> {
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };
-        // An update without a persisted record means that Anneal does not manage the object, so
-        // inspect it by ID.
+        // The caller intends an update, but no `ObjectRecord` exists, so Anneal does not manage
+        // this object. Read the object by ID and compare it directly with the declared properties.
         if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && record.is_none())
             && let Some(properties) = aim.properties
         {
@@ -508,8 +513,8 @@ impl Flow<'_> {
                 self.build_result(&object, properties, Some(&record))
                     .await?
             }
-            // The interrupted action did not complete. Keep the existing record, so that the next
-            // update resumes from that record.
+            // The interrupted action did not complete, so do not record its properties as applied.
+            // Keep the previous `ObjectRecord` as the starting point of the next update.
             None => {
                 let record = self.with_type_data(record, aim.properties).await?;
                 self.build_result_with(&object, record).await?
@@ -524,7 +529,8 @@ impl Flow<'_> {
     }
 
     fn drifted(&self, object: &Value, record: &ObjectRecord) -> Vec<PropertyDifference> {
-        // A property with its default value counts as undeclared and may be changed outside Anneal.
+        // Check drift only for properties whose applied value differs from the default. The other
+        // properties count as undeclared, and may be changed outside Anneal.
         let declared = record.changed(self.call.schema, &Values::new());
         let is_declared = |name: &str| declared.iter().any(|path| path.top() == Some(name));
         let differs = |(name, before): (&String, &Value)| {

@@ -25,7 +25,8 @@ const IMAGE: TypeDescriptor = TypeDescriptor {
     tag: TagLocation::None,
     status: Some(Status {
         field: "status",
-        // A `queued` image has no data yet. `complete` starts the download.
+        // `queued` counts as ready although the image has no data yet, because the download only
+        // starts afterwards, in the `complete` step.
         ready: &["queued", "active", "deactivated"],
         failed: &["killed"],
         deletes_async: false,
@@ -108,7 +109,7 @@ async fn put_members(
         let body = json!({ "member": member });
         let request = ServiceRequest::post(Service::Image, place.clone(), &body);
         let response = call.cloud.execute(call.ctx, request).await?;
-        // A conflict means that the project is already a member.
+        // Treat 409 as success: the image is already shared with this project.
         if response.status != http::StatusCode::CONFLICT {
             response.into_body()?;
         }
@@ -186,8 +187,8 @@ impl ResourceType for WebImage {
         }
         let extra = properties.get("extra_properties").cloned();
         let extra = extra.unwrap_or_default();
-        // Remove only previously declared properties. Other fields belong to Glance or to other
-        // users.
+        // Remove the `extra_properties` that the template used to declare but no longer does. Keep
+        // all other image fields, which Glance or other users have set.
         let before = type_data["properties"].as_object().into_iter().flatten();
         let gone = before
             .map(|(name, _)| name)

@@ -1,5 +1,5 @@
-//! Determines the scope in which a physical ID is unique, for types whose IDs are not generated
-//! UUIDs.
+//! Determines where a physical ID is unique. Unlike a generated UUID, a name or small integer can
+//! identify different objects in different clouds or regions.
 
 use anneal_provider::{IdScope, IdScopeRequest};
 
@@ -7,7 +7,8 @@ use crate::cloud::find::is_uuid;
 use crate::location::Location;
 use crate::nova::KeyPair;
 
-/// Types whose ids are names or small integers, unless the service generated a UUID.
+/// Resource types whose physical ID can be a name or a small integer instead of a globally unique
+/// UUID.
 const NAMED_TYPES: [&str; 3] = [
     "OS::Keystone::Region",
     "OS::Nova::Flavor",
@@ -34,8 +35,9 @@ pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     };
     let account = match is_container {
         true => stored.project.clone(),
-        // A key pair's name is unique per user. If the template sets `user`, the ID contains a `/`
-        // and already includes the user, so the scope can omit the user.
+        // Key pair names are unique only per user, so include the user in the scope. This is
+        // unnecessary if the ID contains a `/`: the template then sets `user`, and the user is part
+        // of the ID.
         false => stored.user.clone().filter(|_| !id.contains('/')),
     };
     IdScope::Exclusive {

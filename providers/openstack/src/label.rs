@@ -17,16 +17,18 @@ pub(crate) fn label(ctx: &CallContext, max_bytes: usize) -> String {
     format!("{}{suffix}", &prefix[..prefix.len().min(room)])
 }
 
-/// Returns whether `name` is the label of any instance of this resource. A label that was shortened
-/// never matches, because it may belong to another resource.
+/// Returns whether `label` could have produced `name` for any instance of this resource, ignoring
+/// the suffix after the last `-`. A truncated name never matches, because that name may belong to
+/// another resource.
 pub(crate) fn is_label_of(ctx: &CallContext, name: &str) -> bool {
     let own = sanitized(&physical_name(ctx));
     let prefix = |name: &str| name.rsplit_once('-').map(|it| it.0.to_owned());
     name.len() == own.len() && prefix(name) == prefix(&own)
 }
 
-/// If the `name` in `candidate` is a label of this resource, replaces the label with the full
-/// generated name, which adoption searches for. Only the JSON changes, not the cloud object.
+/// Prepares the object JSON `candidate` for adoption, which searches for the resource's generated
+/// name. If the object's `name` is the sanitized form of such a name (see `label`), replaces `name`
+/// with the unsanitized name. The cloud object is not modified.
 pub(crate) fn restore_name(ctx: &CallContext, candidate: &mut Value) {
     if candidate["name"]
         .as_str()

@@ -20,8 +20,9 @@ use crate::object::descriptor::{TypeDescriptor, string_set};
 use crate::object::tag::require_properties;
 use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-/// The field that holds the ID of the target object. Descriptors map the target property to this
-/// field, so that referring to the same target by another name does not count as a change.
+/// JSON field for the ID of the target: the object that holds the links, such as a router. Each
+/// `TypeDescriptor` maps the property that names the target to this field. Referring to the same
+/// target by a different name then does not count as a change.
 pub(crate) const TARGET: &str = "anneal:target";
 
 /// Operations on a kind of link. Each link is represented by a string that identifies it uniquely
@@ -31,7 +32,8 @@ pub(crate) trait LinkSet: Send + Sync {
     /// Returns the descriptor that provides the type name.
     fn descriptor(&self) -> &TypeDescriptor;
 
-    /// Returns the name of the property that lists the links.
+    /// Returns the name of the template property that lists the links to create, such as the routes
+    /// of a router.
     fn property(&self) -> &'static str;
 
     /// Adjusts the schema that was loaded from `types.json`.
@@ -42,8 +44,8 @@ pub(crate) trait LinkSet: Send + Sync {
         Vec::new()
     }
 
-    /// Returns whether Heat identifies the resource by a random UUID that matches no OpenStack
-    /// object.
+    /// Returns whether Heat gives resources of this type a random UUID as their physical ID. Such
+    /// an ID matches no OpenStack object, so an import cannot look it up.
     fn has_random_heat_id(&self) -> bool {
         false
     }
@@ -119,8 +121,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         self.0.complete_schema(schema);
-        // Delete before replacing. Deleting the old resource afterwards would also remove the links
-        // it shares with the new resource.
+        // Delete the old resource before creating its replacement. In the opposite order, the
+        // delete would remove any link that both resources declare.
         schema.may_share_name = true;
         for property in &mut schema.properties {
             if property.name != self.0.property() {
@@ -170,7 +172,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
         _properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        // Only the links can change in place, and `complete` applies them.
+        // No request is needed here. Only the set of links can change in place, and the `complete`
+        // step adds and removes links after this method returns.
         Ok(UpdateOutcome::Applied)
     }
 
@@ -274,8 +277,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
     }
 
     async fn write_tag(&self, _call: &Call<'_>, _object: &Value) -> Result<(), Failure> {
-        // Write no tag: the descriptor refers to the target object, which belongs to another
-        // resource.
+        // Write no ownership tag. The tag would end up on the object that holds the links, such as
+        // a router, and that object belongs to another resource.
         Ok(())
     }
 

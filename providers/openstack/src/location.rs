@@ -41,8 +41,8 @@ pub(crate) struct Location {
     /// Normalized URLs of the object's service. Empty for older records that stored only
     /// [`ObjectRecord::place`].
     endpoints: BTreeSet<String>,
-    /// Whether the session had the `admin` role. `None` for older records that stored only
-    /// [`ObjectRecord::place`].
+    /// Whether the Keystone session had the `admin` role when this location was recorded. `None`
+    /// for older records, which stored only the project and region in [`ObjectRecord::place`].
     admin: Option<bool>,
     /// Id of the user who owns the object. Only key pairs belong to a user.
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,8 +71,9 @@ impl Location {
         }
     }
 
-    /// Parses the [`description`](crate::cloud::description) string of an older record. The string
-    /// has the region `none` if no region was configured.
+    /// Parses a location in the format of older records, `project PROJECT, region REGION` (see
+    /// [`description`](crate::cloud::description)). The region is `none` if no region was
+    /// configured.
     fn from_description(place: &str) -> Option<Self> {
         let (project, region) = place.strip_prefix("project ")?.split_once(", region ")?;
         let known = |value: &str| (value != "none").then(|| value.to_owned());
@@ -83,8 +84,9 @@ impl Location {
         })
     }
 
-    /// Picks one of the service's URLs. The selection rule must not change, because stored ID
-    /// scopes are derived from the result.
+    /// Returns the service URL that sorts first. This choice must not change between releases,
+    /// because the URL becomes part of stored `IdScope` values, which determine whether two equal
+    /// IDs refer to the same object.
     pub(crate) fn endpoint(&self) -> Option<&str> {
         self.endpoints.first().map(String::as_str)
     }
@@ -146,20 +148,23 @@ impl DeclaredChange {
         }
     }
 
-    /// Whether the change could move an object.
+    /// Returns whether the configured project or region changed, so that objects may now belong in
+    /// a different location.
     pub(crate) fn is_any(self) -> bool {
         self.project || self.region
     }
 }
 
-/// A stored object whose location differs from the session's location.
+/// Reports that an object was created in a different cloud, region or project than the current
+/// session is connected to.
 #[derive(Debug)]
 pub(crate) struct Mismatch {
     /// Whether the location differs because the stack's configuration was changed. If `false`, the
     /// engine's credentials select the wrong location, and replacing the object would lose its
     /// data.
     pub(crate) is_declared: bool,
-    /// The error to return, unless the operation is a replacement that the configuration requests.
+    /// The error with which the operation fails. Not used if the stack's configuration moved the
+    /// object on purpose and the operation is the resulting replacement.
     pub(crate) failure: Failure,
 }
 
@@ -274,9 +279,9 @@ async fn search_regions(
     if regions.len() <= 1 || id.is_empty() {
         return Ok(None);
     }
-    // For a UUID, try the session's region first, because only one region can match. For a name,
-    // several may match, so start with the default region, where the object was most likely
-    // created.
+    // Choose the search order. A UUID can exist in only one region, so try the session's region
+    // first. A name can exist in several regions, so start with the default region, where the
+    // object was most likely created.
     let service = kind.descriptor().collection.service;
     let current = call.cloud.session.deployment(service)?.region.as_ref();
     let mut regions: Vec<&String> = regions.iter().collect();

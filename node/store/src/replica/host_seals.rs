@@ -8,8 +8,8 @@ use anneal_seal::Seals;
 use super::Replica;
 
 impl Replica {
-    /// Sets the keys for host-local records. Must be called before any provider call; if never
-    /// called, records are not encrypted.
+    /// Sets the keys with which providers encrypt the records that they store on this host. Must be
+    /// called before any provider call. If never called, the records are not encrypted.
     pub fn set_host_seals(&self, seals: Seals) {
         // Only called once, at member startup.
         let _ = self.inner.host_seals.set(seals);

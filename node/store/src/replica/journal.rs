@@ -11,7 +11,7 @@ use anneal_statemachine::{
 /// Maximum number of writes in the journal. A full journal takes 3 MiB.
 const MAX_WRITES: usize = 1 << 17;
 
-/// The owner of a row that was written or deleted.
+/// The resource or instance to which a written or deleted database row belongs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RowOwner {
     Resource(ResourceId),
@@ -21,7 +21,8 @@ pub enum RowOwner {
 pub(super) struct WriteJournal {
     /// The writes with their log indexes, oldest first.
     writes: VecDeque<(u64, RowOwner)>,
-    /// The journal has every write after this log index.
+    /// The log index after which `writes` is complete. Writes at or before this index may be
+    /// missing.
     complete_after: u64,
 }
 

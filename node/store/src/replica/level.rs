@@ -186,7 +186,9 @@ impl Replica {
     }
 
     async fn propose_level(&self, level: u32) -> Result<(), RaiseError> {
-        // Raise the directory's format before appending the entry, as a follower does.
+        // Raise the data directory's format version before appending the entry, so that an older
+        // release cannot open a log that uses the new level. Followers do the same in
+        // `prepare_for_levels`.
         let marked = self.inner.shared.format_marker().raise(level);
         marked.map_err(|error| RaiseError::Storage(error.to_string()))?;
         self.propose(CommandKind::FeatureLevel { level }).await?;
@@ -244,10 +246,12 @@ impl Replica {
         let is_embedded = nodes
             .next()
             .is_some_and(|(_, node)| node.address.is_empty());
-        // The delay gives the operator time to return to an older release. Skip the delay if the
-        // data directory's format already locks out older releases, or if the only member is
-        // embedded (has no listen address). Encryption also raises the format, but only on this
-        // member, so the format of an encrypted directory is ignored.
+        // The delay gives the operator time to downgrade to an older release. Skip the delay in two
+        // cases: the data directory's format version is already too new for older releases, or the
+        // only member is embedded (has no listen address).
+        //
+        // The first case does not apply to an encrypted directory. Encryption also raises the
+        // format version, but only on this member.
         let is_encrypted = self.checkpoints().seals().is_on();
         let format_raised =
             !is_encrypted && self.inner.shared.format_marker().level() > self.level().get();
@@ -304,7 +308,8 @@ async fn raise_if_due(replica: &Replica, delay: Duration, supported_since: &mut 
 mod tests {
     use super::*;
 
-    /// Builds members numbered from 1 that support the given levels. `None` means unreachable.
+    /// Builds a member for each item of `levels`, with IDs starting at 1. An item is the highest
+    /// feature level that the member supports, or `None` if the member is unreachable.
     fn members(levels: &[Option<u32>]) -> Vec<MemberRelease> {
         let members = (1..).zip(levels).map(|(id, level)| MemberRelease {
             alarms: Vec::new(),

@@ -50,8 +50,9 @@ impl Replica {
             .clone()
     }
 
-    /// Returns whether this member is in the last applied membership, which is known to be
-    /// committed. Later entries are ignored.
+    /// Returns whether this member is listed in the most recently applied Raft membership, which is
+    /// known to be committed. Membership changes that are in the log but not yet applied are
+    /// ignored.
     pub fn was_admitted(&self) -> bool {
         let me = self.member_id();
         let membership = |state: &super::machine::AppliedState| {
@@ -188,8 +189,9 @@ impl Replica {
         }
         match metrics.membership_config.membership().get_node(&member_id) {
             None if must_exist => {
-                // Confirm leadership first, because a deposed leader may not know about the member
-                // yet.
+                // Confirm leadership with a quorum before reporting that the member does not exist.
+                // If a new leader has been elected, the member may have joined without this
+                // replica's knowledge.
                 let confirmed = self.confirm_leadership().await;
                 confirmed.map_err(|error| MembershipError::Unavailable(error.to_string()))?;
                 Err(MembershipError::NoSuchMember(member_id))
@@ -203,7 +205,8 @@ impl Replica {
             }
             Some(known) if known.address == node.address => Ok(()),
             Some(known) => {
-                // A member may only change its address. Its intended role was fixed when it joined.
+                // Update only the address of an existing member. Keep the stored choice of voter or
+                // learner, whatever the new join request specifies.
                 let node = MemberNode {
                     address: node.address,
                     ..known.clone()
@@ -460,8 +463,9 @@ impl Replica {
             };
             match error {
                 ClientWriteError::ForwardToLeader(forward) => {
-                    // A leader that is still waiting for a quorum acknowledgement also returns this
-                    // error.
+                    // `ForwardToLeader` does not always mean that leadership was lost. A leader
+                    // also returns this error while waiting for a quorum to acknowledge it, so
+                    // retry in that case.
                     let lost = !self.metrics().state.is_leader();
                     if lost || Instant::now() > deadline {
                         return Err(MembershipError::NotLeader(leader_hint(&forward)));

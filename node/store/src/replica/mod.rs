@@ -101,8 +101,8 @@ struct ReplicaInner {
     activity: Activity,
     /// See [`Replica::host_seals`].
     host_seals: OnceLock<Seals>,
-    /// A single moment, read from both Raft's metrics clock and the local clock, for converting
-    /// between them. The local reading is never later than Raft's.
+    /// Reference point for converting openraft timestamps to `Instant`: a reading of each clock,
+    /// taken at nearly the same time. The `Instant` is never the later of the two.
     anchor: (InstantOf<TypeConfig>, Instant),
 }
 

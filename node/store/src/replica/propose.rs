@@ -105,7 +105,8 @@ impl Replica {
             .await
     }
 
-    /// Like [`Self::submit`], but uses this member's current leadership.
+    /// Like [`Self::submit`], but looks up this member's current `Leadership` instead of taking it
+    /// as an argument. Fails unless this member is the leader.
     pub async fn submit_as_leader(
         &self,
         kind: CommandKind,
@@ -141,7 +142,8 @@ impl Replica {
         }
     }
 
-    /// Like [`Self::propose`], but fails if the given leadership has ended.
+    /// Like [`Self::propose`], but fails if this member has stopped being the leader since
+    /// `leadership` was obtained, even if the member was elected again.
     pub async fn propose_as(
         &self,
         leadership: &Leadership,
@@ -167,7 +169,8 @@ impl Replica {
     ) -> Result<Committed, ProposeError> {
         loop {
             match self.commit_as(leadership, kind.clone()).await {
-                // Retrying cannot fix either error.
+                // Give up if the replica has stopped or the cluster's feature level is too low,
+                // because a retry would fail too.
                 Err(error @ (ProposeError::Stopped(_) | ProposeError::LevelTooLow { .. })) => {
                     return Err(error);
                 }

@@ -190,8 +190,9 @@ async fn explain(
     differ: &[&(&'static str, Vec<u8>)],
 ) -> io::Result<String> {
     let mut replay = Replay::new(log)?;
-    // For a missing event, the key contains the index of the entry that should have emitted the
-    // event.
+    // Choose a fallback log index to report for each row that the replay never writes. An event's
+    // key contains the index of the entry that should have emitted the event. Other rows get
+    // `u64::MAX`.
     let missing = differ.iter().map(|(family, key)| match *family {
         key::EVENTS => key::decode_event(key).map_or(u64::MAX, |(_, index, _)| index),
         _ => u64::MAX,

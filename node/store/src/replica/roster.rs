@@ -21,11 +21,12 @@ use crate::{
     types::{LeadershipId, MemberNode, Membership},
 };
 
-/// The Raft state that a member has acknowledged: the leader it last voted for or followed, and the
-/// last entry it acknowledged to that leader.
+/// The Raft state that a member has acknowledged to its peers: its latest vote, and the last log
+/// index that the member acknowledged to that vote's leader.
 ///
 /// A member's `Promise` never decreases, because votes never go backwards and a leader never
-/// replaces entries acknowledged during its own term.
+/// replaces entries acknowledged during its own term. A decrease therefore reveals that the
+/// member's files were rolled back.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Promise {
     /// Raft term of the vote.
@@ -43,7 +44,8 @@ pub struct Sighting {
     pub address: String,
     /// Identifies the member's process, and increases with every restart. 0 means unknown.
     pub process: u64,
-    /// Lower bound on the state that the member has acknowledged.
+    /// The latest vote and log index that the member is known to have acknowledged. The member's
+    /// actual state may be further ahead.
     pub promise: Promise,
 }
 
@@ -88,7 +90,8 @@ pub struct RolledBack {
     pub found: Promise,
 }
 
-/// Handle to a member's roster. Clones share the same data.
+/// This member's record of every member's last known address and acknowledged Raft state. Clones
+/// share the same data.
 #[derive(Clone)]
 pub struct Roster(Arc<RosterInner>);
 
@@ -106,9 +109,9 @@ struct RosterInner {
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum RosterChange {
     Unchanged,
-    /// The update must be persisted.
+    /// The changed roster must be persisted, but peers do not need the change immediately.
     Minor,
-    /// The update must be persisted and sent to peers.
+    /// The changed roster must be persisted, and sent to peers immediately.
     Urgent,
     /// A member's address changed, so connections must be updated too.
     AddressChanged,
@@ -195,9 +198,9 @@ impl Roster {
     fn message_of(&self, known: &BTreeMap<u64, Sighting>) -> proto::Roster {
         let last = self.0.log.last();
         let mut known = known.clone();
-        // Add the terms from this member's vote history. If this member voted for a peer or
-        // followed the peer in some term, the peer must have voted for itself in that term. The
-        // peer's `Promise` is therefore at least that vote.
+        // Infer the peers' votes from this member's vote history. If this member voted for or
+        // followed a peer in some term, that peer must have voted for itself in the same term.
+        // Raise the peer's `Promise` (its acknowledged Raft state) to at least that vote.
         for (leader_id, term) in self.0.log.vote_history() {
             let promise = Promise {
                 term,
@@ -226,7 +229,8 @@ impl Roster {
         })
     }
 
-    /// Records the address of a member whose release has no roster.
+    /// Records the address of a member that runs an older release. Such a member does not exchange
+    /// rosters, which is how addresses are normally learned.
     pub fn record_address(&self, member_id: u64, address: &str) -> io::Result<()> {
         self.modify(|all| {
             let known = all.entry(member_id).or_default();
@@ -298,8 +302,9 @@ impl Roster {
         Ok(())
     }
 
-    /// Detects a rolled-back data directory by checking that the local log contains everything that
-    /// a peer says this member acknowledged.
+    /// Detects that this member's data directory was rolled back to an older copy. A peer's roster,
+    /// `received`, records the vote and log index that this member has acknowledged. The check
+    /// fails if the local log is behind that record.
     pub fn check(&self, received: &proto::Roster) -> Result<(), RolledBack> {
         let me = self.0.owner.member_id;
         let own = received.sightings.iter().find(|it| it.member_id == me);

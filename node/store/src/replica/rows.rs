@@ -91,7 +91,8 @@ impl Rows<'_> {
         })
     }
 
-    /// Reads a blob: a template head, a fragment or a set of parameters.
+    /// Reads a blob by its digest. A blob holds part of a stack's source: the template head, a
+    /// resource's fragment of the template, or a set of parameters.
     pub fn blob(&self, digest: Digest) -> io::Result<Option<Bytes>> {
         self.get_as(&RowKey::Blob(digest), |row| match row {
             RowValue::Blob(bytes) => Some(bytes),
@@ -188,8 +189,8 @@ impl Rows<'_> {
         Ok(revisions)
     }
 
-    /// Reads the resource declarations that `revision` replaced. `None` means that the resource was
-    /// not declared before.
+    /// Reads the previous declaration of each resource that `revision` changed, by resource name.
+    /// The declaration is `None` for a resource that `revision` added.
     pub fn past(
         &self,
         stack: StackId,
@@ -227,8 +228,9 @@ impl Rows<'_> {
         after: (u64, u32),
         limit: usize,
     ) -> io::Result<Vec<Event>> {
-        // A row holds several events, so the row that contains `after` may start at a lower
-        // ordinal.
+        // Start the scan at ordinal 0 of the log entry, and filter out earlier events below. A row
+        // holds several events, so starting exactly at `after` could skip the row with the next
+        // event.
         let from = key::event(stack, after.0, 0);
         let end = key::event(stack, u64::MAX, u32::MAX);
         let mut events = Vec::new();

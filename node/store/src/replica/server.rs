@@ -68,7 +68,7 @@ impl Peer for PeerService {
         &self,
         request: Request<Streaming<proto::AppendRequest>>,
     ) -> Result<Response<Self::AppendStream>, Status> {
-        // The first invalid request ends the stream, and the sender opens a new stream.
+        // End the stream at the first invalid append request. The leader then opens a new stream.
         let replica = self.replica.clone();
         let requests = self
             .validate(request)?

@@ -334,8 +334,9 @@ impl Replica {
         self.raft().shutdown().await.map_err(io::Error::other)?;
         let store = self.inner.shared.read(|state| state.store.clone());
         let (mut rows, mut log) = (store.closed(), self.inner.log.closed());
-        // Closing the store flushes the rows and position together. If that does not happen, the
-        // next start replays the log.
+        // Drop these handles so that the store can close, which flushes the rows together with the
+        // last applied log position. If the store never closes, the next start recovers the
+        // unflushed rows by replaying the log.
         drop((store, self));
         // Other tasks drop their handles once they observe the shutdown.
         let closed = async { while rows.changed().await.is_ok() || log.changed().await.is_ok() {} };
@@ -348,8 +349,8 @@ impl Replica {
     }
 }
 
-/// Verifies that the log, the rows and the checkpoint together cover every committed and purged
-/// entry.
+/// Verifies that no committed entry was lost. Each committed entry must either still be in the log,
+/// or have been applied to the stored state or the checkpoint.
 fn check_no_data_lost(log: &LogStore, shared: &SharedState) -> Result<(), StartError> {
     let index = |id: Option<LogId>| id.map_or(0, |id| id.index);
     let checkpoint = shared
@@ -357,8 +358,8 @@ fn check_no_data_lost(log: &LogStore, shared: &SharedState) -> Result<(), StartE
         .current()
         .and_then(|it| it.position().last);
     let applied = shared.read(|state| state.position.index());
-    // Compare indexes, not log IDs: an uncommitted tail may have a higher term than the committed
-    // entries.
+    // The checks below compare indexes, because log IDs are ordered by term first. Uncommitted
+    // entries at the end of the log may have a higher term than committed entries.
     let applied = applied.max(index(checkpoint));
     let (last, committed) = (index(log.last()), index(log.committed()?));
     if committed > last.max(applied) {
@@ -392,7 +393,8 @@ fn raft_config(
         // Disable Raft's own log purging. The `compaction` module purges instead, because it also
         // considers the size in bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // Must be at least a leader lease plus an election timeout.
+        // This interval must be at least the leader lease plus an election timeout. The maximum
+        // election timeout equals the lease, hence the factor of 2.
         quorum_loss_probe_interval: Some(2 * timeouts.lease_ms + ms(config.heartbeat)),
         enable_pre_vote: Some(true),
         // Require a new election after a restart, so that every leadership has a unique ID.

@@ -190,8 +190,9 @@ impl Checkpoints {
         if state.position()?.last >= current.position.last {
             state.checkpoint_to(staging.path())?;
         } else {
-            // The checkpoint is ahead of `state`, because it was received but not installed yet.
-            // Re-encrypt the checkpoint's own rows.
+            // The checkpoint is newer than `state`, because it was received from a peer but not
+            // installed yet. A new checkpoint of `state` would lose data, so re-encrypt a copy of
+            // the existing checkpoint.
             reseal::copy(current.path(), self.seals(), staging.path(), self.seals())?;
         }
         self.finish(staging).map(drop)
@@ -301,8 +302,9 @@ impl Checkpoints {
             Some(last) => format!("{}-{last}", last.index),
             None => "empty".into(),
         };
-        // Include the key ID in the name. When re-encrypting, the old checkpoint may be for the
-        // same entry, and it must not be overwritten before the rename completes.
+        // Include the encryption key's ID in the directory name. Otherwise a re-encrypted
+        // checkpoint could get the same name as the original, and the original would be deleted
+        // before the new copy is in place.
         if key != 0 {
             name += &format!("-{key:08x}");
         }

@@ -32,7 +32,8 @@ impl Cipher {
         if is_new {
             let mut batch = WriteBatch::default();
             batch.put(SEALED, seals.current().to_le_bytes());
-            // Skip the WAL as row writes do, so that the marker is flushed together with the rows.
+            // The `SEALED` record marks the database as encrypted. Rows are written without the
+            // WAL, so write this record the same way, to have both flushed together.
             db.write_without_wal(batch).map_err(io_error)?;
         }
         Self::for_existing(db, seals)

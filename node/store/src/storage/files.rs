@@ -20,8 +20,8 @@ pub fn flush_files(directory: &Path) -> io::Result<()> {
     flush_directory(directory)
 }
 
-/// Copies a database that is not being written to. Table files are immutable and are hard-linked.
-/// All other files may change later and are copied.
+/// Copies a RocksDB directory, which must not be written to during the copy. Table files (`.sst`)
+/// never change, so they are hard-linked. All other files may change later, so they are copied.
 pub fn copy_database(from: &Path, to: &Path) -> io::Result<()> {
     fs::create_dir(to)?;
     for entry in fs::read_dir(from)? {

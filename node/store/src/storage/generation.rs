@@ -16,7 +16,8 @@ type RowsByFamily = Vec<BTreeMap<BufferedKey, Option<Bytes>>>;
 /// A row key that sorts like its bytes. Most comparisons need only the inline prefix.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BufferedKey {
-    /// The first bytes of the key, padded with zeros.
+    /// The first 16 bytes of the key as a big-endian integer, padded with zeros, so that integer
+    /// order agrees with key order.
     prefix: u128,
     pub(super) bytes: Box<[u8]>,
 }

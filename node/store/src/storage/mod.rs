@@ -20,7 +20,8 @@ use tokio::sync::watch;
 /// RocksDB handle that signals when the database has released its files. Checking the reference
 /// count is not enough, because the files are released only after the last reference is dropped.
 pub(crate) struct Database {
-    // Field order matters: `db` must be dropped before `open`.
+    // Declare `db` first so that it is dropped first. Dropping `open` signals that the database has
+    // closed.
     db: rocksdb::DB,
     open: watch::Sender<()>,
 }

@@ -18,12 +18,12 @@ use super::{
 /// Item type of a RocksDB iterator.
 type IteratorItem = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
 
-/// A RocksDB snapshot together with the generations that were still buffered when the snapshot was
-/// taken.
+/// A point-in-time view of the rows: a RocksDB snapshot, plus the changes that were still buffered
+/// in memory at that time.
 pub(crate) struct RowSnapshot<'a> {
     pub(super) rows: &'a WriteBehind,
     pub(super) snapshot: SnapshotWithThreadMode<'a, rocksdb::DB>,
-    /// Buffered generations, oldest first.
+    /// Row changes that were still buffered in memory when the snapshot was taken, oldest first.
     pub(super) buffered: Vec<Arc<Generation>>,
 }
 

@@ -29,7 +29,8 @@ pub(super) fn copy(from: &Path, source_seals: &Seals, to: &Path, seals: &Seals) 
     names.retain(|name| *name != DEFAULT_COLUMN_FAMILY_NAME);
     {
         let copy = state::database(to, &names)?;
-        // The copy is still empty, so this call determines whether its values are encrypted.
+        // Call this before copying any rows. `for_writable` enables encryption only for an empty
+        // database, and only if `seals` has keys.
         let target_cipher = Cipher::for_writable(&copy, seals)?;
         for family in names {
             let file = to.join(format!("{family}.copied"));

@@ -158,7 +158,7 @@ impl StateStore {
             "encrypting the state with the current key; startup continues when this is done"
         );
         let path = found.path.clone();
-        // Closing the store flushes all of its data to the files.
+        // Close the store before copying its files, so that all buffered data is flushed.
         drop(found);
         let fill = |staging: &Path| reseal::copy(&path, seals, staging, seals);
         let renewed = Self::create_next(root, families, seals, fill)?;

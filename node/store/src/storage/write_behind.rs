@@ -34,8 +34,8 @@ const MAX_DELAY: Duration = Duration::from_millis(500);
 const WRITE_THRESHOLD_BYTES: usize = 6 << 20;
 /// Buffer size above which callers block until the writer catches up.
 const MAX_BUFFERED_BYTES: usize = 16 << 20;
-/// A write starts once this many generations are sealed, because each one adds a lookup to every
-/// read.
+/// Number of closed buffers (sealed generations) that triggers a write to the database. A read may
+/// have to search every buffer, so their number must stay small.
 const WRITE_THRESHOLD_GENERATIONS: usize = 8;
 
 /// A database with a write-behind buffer and its writer thread.
@@ -56,11 +56,12 @@ struct WriteBehindShared {
 }
 
 struct WriteQueue {
-    /// The generation that receives new changes.
+    /// The buffer to which new row changes are added.
     open: Generation,
     /// Arrival time of the oldest change that the writer has not picked up yet.
     since: Option<Instant>,
-    /// Sealed generations, oldest first. A generation stays in the queue until its write completes.
+    /// Buffers that accept no more changes and are waiting to be written, oldest first. Each buffer
+    /// stays in the queue until its write completes.
     sealed: VecDeque<Arc<Generation>>,
     sealed_bytes: usize,
     /// Set when a caller is waiting for all buffered changes to be written.
@@ -201,8 +202,8 @@ impl WriteBehind {
                 return Ok(value.map(<[u8]>::to_vec));
             }
         }
-        // Changes leave the buffer only after they are written, so the database has the latest
-        // value.
+        // The row is not buffered, so the database has its latest value. A change leaves the buffer
+        // only after reaching the database.
         let found = self.db().get_cf(self.family(family), key);
         let stored = found.map_err(io_error)?;
         let open = |stored| self.cipher().open(family, key, stored);
@@ -229,7 +230,8 @@ impl Drop for WriteBehind {
         self.shared.lock().shutting_down = true;
         self.shared.work.notify_one();
         if let Some(writer) = self.writer.take() {
-            // The writer thread has already reported its own panic.
+            // `join` fails only if the writer thread panicked. The panic was already reported, so
+            // ignore the error.
             let _ = writer.join();
         }
     }

@@ -60,7 +60,8 @@ impl Session {
 
     async fn identity_schema(&self, type_name: &str) -> Result<Option<&IdentitySchema>, String> {
         let request = async || match self.process.client().identity_schemas().await {
-            // The provider predates resource identity.
+            // An older provider does not implement this RPC, so treat the provider as having no
+            // identity schemas.
             Err(CallError::Refused { .. }) => Ok(Default::default()),
             response => self.response(response).await.map(|it| it.identity_schemas),
         };

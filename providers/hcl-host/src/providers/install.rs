@@ -36,8 +36,8 @@ pub struct PluginOptions {
     pub parallelism: usize,
     /// Whether [`init`] must leave the lock file unchanged. Every provider then needs an entry.
     pub read_only_lock_file: bool,
-    /// Whether to skip reading the lock file. Set if the root module is on another host, and
-    /// `directory` is only a substitute.
+    /// Whether to skip reading `.terraform.lock.hcl`. Set if the Terraform configuration is on
+    /// another host, in which case `directory` is not the real root module.
     pub ignores_lock_file: bool,
     /// The file access rules that apply to reading the lock file. Also supplies the sandbox in
     /// which plugins run.
@@ -145,7 +145,8 @@ pub fn init(
     })
 }
 
-/// Fails if a selected version is not in the existing lock file. New hashes are not required.
+/// Checks that the existing lock file already lists the selected version of every provider, as
+/// `-lockfile=readonly` requires. Package hashes are not compared.
 fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagnostics> {
     let missing = selected.entries.iter().filter_map(|(address, entry)| {
         let version = &entry.locked.version;
@@ -168,7 +169,7 @@ fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagn
 pub(super) struct Sources {
     /// The sources that are configured on this host. Engines search these sources too.
     pub(super) host: ProviderSources,
-    /// The host's sources and the plugin directories of the configuration.
+    /// The sources in `host`, plus the plugin directories inside the Terraform configuration.
     pub(super) all: ProviderSources,
 }
 

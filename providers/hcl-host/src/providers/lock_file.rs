@@ -26,7 +26,8 @@ pub(super) struct LockFile {
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct LockEntry {
     pub(super) locked: LockedVersion,
-    /// The constraints at the time of the selection. They only inform the reader.
+    /// The version constraints that applied when this version was selected. Recorded only for
+    /// people who read the lock file.
     pub(super) constraints: String,
 }
 

@@ -1,4 +1,5 @@
-//! The package, schemas and processes of a provider, each obtained once.
+//! Loads a Terraform provider on demand: finds its package, reads its schemas and starts its plugin
+//! processes. Each result is cached for later calls.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -29,7 +30,8 @@ pub(super) struct Plugin {
     /// The first process, which serves the calls that need no provider configuration. The same
     /// process may later be configured and serve other calls too.
     first: Lazy<Session>,
-    /// Held while a process is chosen for a provider configuration.
+    /// Serializes `session_for`, which picks or starts the plugin process for a provider
+    /// configuration.
     choosing: tokio::sync::Mutex<()>,
     /// All processes that have completed their handshake.
     started: Mutex<Vec<Arc<Session>>>,
@@ -55,7 +57,8 @@ impl Plugin {
         }
     }
 
-    /// Returns the schemas. If they are cached, no process is needed.
+    /// Returns the provider's schemas from the on-disk cache. On a cache miss, fetches them from a
+    /// plugin process.
     pub(super) async fn schemas(&self) -> Result<Arc<Schemas>, String> {
         let load = async || {
             let (host_dir, package) = (&self.options.host_dir, self.package().await?);
@@ -73,7 +76,8 @@ impl Plugin {
         self.schemas.get_or_init(load).await.clone()
     }
 
-    /// Returns the schemas, and a process that is ready for calls that need no configuration.
+    /// Returns the provider's schemas and an initialized plugin process. The process can serve
+    /// calls that need no provider configuration, such as validation.
     pub(super) async fn loaded(&self) -> Result<(Arc<Schemas>, Arc<Session>), String> {
         let (schemas, session) = (self.schemas().await?, self.first().await?);
         initialize(&schemas, &session).await?;
@@ -115,7 +119,8 @@ impl Plugin {
         self.first.get_or_init(|| self.acquire(None)).await.clone()
     }
 
-    /// Takes a process that accepts `config` from the pool, or starts a process.
+    /// Returns a plugin process for the provider configuration `config`. Reuses a compatible idle
+    /// process from the pool if possible, and otherwise starts a new process.
     async fn acquire(&self, config: Option<&Value>) -> Result<Arc<Session>, String> {
         let package = self.package().await?;
         let origin = Origin::new(&package.sha256, &self.options)?;
@@ -176,7 +181,7 @@ async fn initialize(schemas: &Schemas, session: &Session) -> Result<(), String> 
         .copied()
 }
 
-/// A schema and the type that it implies.
+/// A provider schema, together with the HCL type of the values that conform to the schema.
 pub(super) struct TypedSchema {
     pub(super) schema: Arc<Schema>,
     pub(super) ty: Type,

@@ -32,9 +32,10 @@ pub struct PoolLimits {
 impl Default for PoolLimits {
     fn default() -> Self {
         Self {
-            // Long enough to review a plan before applying it.
+            // Keep plugins running while the user reviews a plan, so that the apply can reuse them.
             idle_timeout: Duration::from_secs(120),
-            // A third of the shortest lifetime of AWS session credentials.
+            // Stop reusing a plugin well before its credentials can expire. AWS session credentials
+            // last at least 15 minutes.
             max_age: Duration::from_secs(300),
             max_idle: 8,
         }
@@ -84,7 +85,8 @@ impl PluginPool {
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Origin {
     sha256: String,
-    /// The device and inode of the working directory, which may be recreated under the same path.
+    /// The device and inode of the plugin's working directory. Unlike the path, these can reveal
+    /// that the directory was deleted and recreated.
     directory: (u64, u64),
     variables: BTreeMap<OsString, OsString>,
     pub(super) sandbox: Option<PluginSandbox>,
@@ -107,12 +109,13 @@ impl Origin {
     }
 }
 
-/// The runtime that owns plugin processes, and the processes that no plan uses.
+/// The idle plugin processes that later plans can reuse, and the Tokio runtime that runs all plugin
+/// processes.
 pub(super) struct Processes {
     limits: PoolLimits,
     /// Each process with its expiry time, least recently used first.
     idle: Mutex<Vec<(Arc<Session>, Instant)>>,
-    /// `None` only while dropping.
+    /// The Tokio runtime that runs the plugins. Always `Some` until `drop` takes the runtime.
     runtime: Option<Runtime>,
 }
 

@@ -7,8 +7,9 @@ use anneal_terraform::install::{
 
 use super::install::{Sources, explain};
 
-/// Returns the selection for `package`. Engines do not search the configuration's directory, so a
-/// package from there is first copied into the host directory.
+/// Returns the `SelectedProvider` that identifies `package` to engines. Engines do not search the
+/// Terraform configuration's directory for plugins, so a package found in that directory is first
+/// copied into the host directory.
 pub(super) async fn select(
     sources: &Sources,
     source: &Address,

@@ -32,10 +32,12 @@ pub(super) struct Session {
     pub(super) process: ChildPlugin,
     pub(super) origin: Origin,
     pub(super) started: Instant,
-    /// The provider configuration for which the process is reserved.
+    /// The provider configuration assigned to this plugin process. Once set, the process cannot
+    /// serve a different configuration.
     pub(super) config: OnceLock<Value>,
     pub(super) has_sent_schemas: OnceCell<()>,
-    /// The identity schemas by resource type, requested when an object first has an identity.
+    /// Schemas for Terraform's resource identities, keyed by resource type. Fetched from the plugin
+    /// when an identity is first encoded or decoded.
     pub(super) identities: OnceCell<BTreeMap<String, IdentitySchema>>,
     /// The diagnostics that the provider returned when it was configured. A process is configured
     /// only once.
@@ -68,7 +70,8 @@ impl Session {
         self.config.get().is_none_or(|own| own == config)
     }
 
-    /// Returns the warnings about a provider configuration that the process has already accepted.
+    /// If this plugin process has already validated `config` successfully, returns the cached
+    /// warnings from that validation. Otherwise returns `None`.
     pub(super) fn accepted_config(&self, config: &Value) -> Option<Vec<Diagnostic>> {
         let accepted = lock(&self.accepted_configs);
         let (_, warnings) = accepted.iter().find(|(other, _)| other == config)?;
@@ -123,8 +126,8 @@ impl Session {
         is_renewed
     }
 
-    /// Closes the ephemeral resources. The result of the run is already decided, so no error is
-    /// returned.
+    /// Closes all open ephemeral resources, newest first. Errors and timeouts are ignored, because
+    /// the run that used the resources has already finished.
     pub(super) async fn close_ephemerals(&self) {
         let open = std::mem::take(&mut *lock(&self.ephemerals));
         for resource in open.iter().rev() {

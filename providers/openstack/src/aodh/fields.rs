@@ -75,7 +75,8 @@ impl AlarmFields {
         ])
     }
 
-    /// Returns a request body that leaves `alarm` unchanged, apart from its ownership tag.
+    /// Converts an alarm that was read from Aodh into the body of an update request. The body
+    /// repeats the alarm's current settings, with the ownership tag removed from the description.
     pub(super) fn editable(&self, alarm: &Value) -> Values {
         let rule = self.rule_field();
         let mut body = alarm.as_object().cloned().unwrap_or_default();
@@ -180,8 +181,8 @@ fn sample_query(properties: &Values) -> Value {
     query.chain(conditions).collect()
 }
 
-/// Returns whether Ceilometer collects `meter` from Nova servers, whose samples store the server's
-/// metadata under another prefix.
+/// Returns whether `meter` is a Ceilometer metric of Nova servers. Samples of these metrics use a
+/// different prefix for metadata keys than other samples do.
 fn is_server_meter(meter: &str) -> bool {
     let parts: Vec<&str> = meter.trim_end_matches(".rate").split('.').collect();
     matches!(

@@ -1,7 +1,7 @@
-//! The Barbican container types, which group secrets under names.
+//! Resource types for Barbican containers. A container is a set of named secrets.
 //!
-//! A container has no field for an ownership tag. Only a generated name proves which resource
-//! created a container.
+//! A container has no field for an ownership tag. Anneal can therefore prove that a resource
+//! created a container only if the container has the name that Anneal generated for that resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -120,7 +120,8 @@ impl ResourceType for Container {
     ) -> Result<Option<Value>, Failure> {
         match before {
             Some(_) => Ok(None),
-            // The response to a create contains only the URL.
+            // Read the newly created container, because Barbican's create response contains only
+            // its URL.
             None => self.read(call, id(object)?).await,
         }
     }

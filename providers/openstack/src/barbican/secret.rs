@@ -47,8 +47,11 @@ async fn metadata(call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
     Ok(body.map(|body| body["metadata"].clone()))
 }
 
-/// Reads a secret's metadata into its `metadata` field. An ownership tag in `mode` is removed from
-/// that field, and copied to the metadata unless the metadata already has a tag.
+/// Fetches a secret's metadata and adds it to the secret's JSON as `metadata`.
+///
+/// The create request may have stored the ownership tag in the secret's `mode` field. In the
+/// returned JSON, that tag is moved to the metadata. A tag that is already in the metadata takes
+/// precedence.
 async fn with_metadata(call: &Call<'_>, mut secret: Value) -> Result<Value, Failure> {
     let metadata = metadata(call, id(&secret)?).await?.filter(Value::is_object);
     let mut metadata = metadata.unwrap_or_else(|| json!({}));
@@ -94,7 +97,8 @@ async fn has_other_payload(
     let Some(text) = declared(properties, PAYLOAD) else {
         return Ok(false);
     };
-    // Barbican trims the payload of a create request.
+    // Ignore leading and trailing whitespace, because Barbican trims the payload when creating a
+    // secret.
     let wanted = match declared(properties, ENCODING) {
         Some(_) => decode_base64(text).unwrap_or_default(),
         None => text.trim().into(),
@@ -206,9 +210,9 @@ impl ResourceType for Secret {
                 _ => return Ok(Some(id(&secret)?.to_owned())),
             }
         }
-        // If the template sets both `name` and `mode`, the create request has no field for the
-        // ownership tag. An untagged secret that matches may then belong to this resource, so ask
-        // the operator.
+        // A create request normally marks its secret with a generated `name`, or with an ownership
+        // tag in `mode`. If the template sets both fields, an interrupted create leaves an unmarked
+        // secret. If such a secret matches the template, fail so that the operator decides.
         let mode = declared(properties, "mode");
         for secret in &untagged {
             if mode.is_some_and(|mode| secret["mode"] == mode)
@@ -248,7 +252,8 @@ impl ResourceType for Secret {
         name: &str,
     ) -> Comparison {
         match name {
-            // The mismatch appears in messages, so neither payload is included.
+            // A mismatch is shown to the user, so report placeholders instead of the declared and
+            // actual secret payloads.
             PAYLOAD => Ok(has_other_payload(call, object, properties)
                 .await?
                 .then(|| Mismatch {

@@ -65,7 +65,8 @@ impl ResourceType for VolumeAttachment {
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
-        // A volume must be detached from the old server before it is attached to the new server.
+        // Delete the old attachment before creating its replacement, because a volume must be
+        // detached from the old server before being attached to the new server.
         schema.may_share_name = true;
         for property in &mut schema.properties {
             property.update = OnChange::Replace;
@@ -113,8 +114,8 @@ impl ResourceType for VolumeAttachment {
         let (server, volume) = id.split_once(':').unwrap_or((id, ""));
         let volume = call.cloud.read(&VOLUMES, volume).await?;
         let is_this = |volume: &Value| {
-            // Also accept a volume that is still being attached, which does not list the server
-            // yet.
+            // An attachment in progress counts as existing. Cinder does not list the server on the
+            // volume yet, so check the volume's status.
             is_attached_to(volume, server)
                 || matches!(volume["status"].as_str(), Some("attaching" | "reserved"))
         };

@@ -38,8 +38,9 @@ const ASSOCIATION: TypeDescriptor = TypeDescriptor {
     ..row("OS::Cinder::QoSAssociation")
 };
 
-/// The `OS::Cinder::QoSSpecs` type. The ownership tag is stored among the specs. Storage drivers
-/// interpret the specs, so the tag is removed as soon as the object's ID is known.
+/// The `OS::Cinder::QoSSpecs` type. The create request stores the ownership tag as an extra key in
+/// `specs`. Storage drivers interpret those keys, so the tag is removed as soon as the object's ID
+/// is known.
 pub(super) struct QosSpecs;
 
 async fn delete_keys(call: &Call<'_>, id: &str, keys: &[&str]) -> Result<(), Failure> {

@@ -158,8 +158,9 @@ impl ResourceType for Volume {
                 restored = declared_backup(call, previous).await?;
             }
             let backup = declared_backup(call, properties).await?;
-            // Skip a backup that was already restored. A rollback declares the same backup again,
-            // and restoring it would overwrite newer data.
+            // Do not restore the same backup twice. A stack rollback can set `backup_id` back to
+            // the backup that was last restored, and another restore would overwrite the data
+            // written since.
             if let Some(wanted) = backup.as_str().filter(|_| backup != restored) {
                 overwrite(call, object, wanted, properties).await?;
                 restored = backup;
@@ -243,8 +244,9 @@ impl ResourceType for Volume {
             )
             .await?;
         if response.status == StatusCode::BAD_REQUEST {
-            // The volume is still attached or has snapshots, which other actions may be about to
-            // remove.
+            // Cinder returns 400 if the volume is still attached or has snapshots. Report a
+            // transient failure, because other actions may be about to remove the attachments or
+            // snapshots.
             let failure = response.failure();
             return Err(Failure::nothing_done(
                 FailureClass::Transient,
@@ -256,14 +258,15 @@ impl ResourceType for Volume {
 
     fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
-            // A volume that was extended manually cannot shrink, so its size is not checked for
-            // drift.
+            // Do not check the size for drift. Volumes cannot shrink, so a manual extension could
+            // never be reverted.
             "size" => None,
             "name" | "description" | "multiattach" => Some(object[property].clone()),
             "volume_type" => Some(object["volume_type"].clone()),
             "metadata" => {
                 let mut metadata = VOLUME.tag.strip("metadata", &object["metadata"]);
-                // Cinder stores the read-only flag and the attachment mode in the metadata.
+                // Exclude the two keys that Cinder itself adds to the metadata, so that only user
+                // metadata is compared.
                 if let Value::Object(metadata) = &mut metadata {
                     metadata.remove("readonly");
                     metadata.remove("attached_mode");
@@ -363,7 +366,8 @@ async fn overwrite(
         .await?;
     let is_restored = |volume: &Value| volume["status"] != "restoring-backup";
     poll_until(call, &Volume, volume_id, is_restored).await?;
-    // A restore copies the metadata of the backup's volume, including its ownership tag.
+    // Write this volume's metadata again. The restore copied the metadata of the volume that was
+    // backed up, including that volume's ownership tag.
     put_metadata(call, volume_id, properties).await
 }
 

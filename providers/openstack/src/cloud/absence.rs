@@ -29,7 +29,9 @@ pub(crate) fn is_proven(service: Service, body: &Value, request: &str) -> bool {
 fn not_found_message(service: Service, body: &Value) -> Option<&str> {
     match service {
         Service::Network => {
-            // `HTTPNotFound` means an unknown path, or an object that policy hides from this user.
+            // Ignore the generic error type `HTTPNotFound`, which does not prove that the object is
+            // missing. Neutron uses that type for an unknown path, and for an object that policy
+            // hides from this user.
             let error = &body["NeutronError"];
             let is_specific = error["type"].as_str()? != "HTTPNotFound";
             error["message"].as_str().filter(|_| is_specific)
@@ -45,8 +47,8 @@ fn not_found_message(service: Service, body: &Value) -> Option<&str> {
             error["message"].as_str().filter(|_| is_envelope)
         }
         Service::LoadBalancer if body["faultcode"].is_string() => body["faultstring"].as_str(),
-        // Octavia detects a missing parent during routing, so that error has its web framework's
-        // format.
+        // If the parent object is missing, Octavia fails while routing the URL. Its web framework
+        // then produces the error, with the message in `description` instead of `faultstring`.
         Service::LoadBalancer => body["description"]
             .as_str()
             .filter(|message| uuids(message).next().is_some()),
@@ -69,8 +71,8 @@ fn is_generic(message: &str) -> bool {
     text.is_empty() || GENERIC_MESSAGES.contains(&text)
 }
 
-/// Whether the message is about an object that the request does not mention, such as the
-/// encryption key of a volume.
+/// Returns whether a "not found" message contains UUIDs, none of which appear in the request. Such
+/// a message is about a different object, such as the encryption key of the requested volume.
 fn names_other_object(message: &str, request: &str) -> bool {
     let request = request.to_ascii_lowercase();
     let is_requested = |id: &str| request.contains(&id.to_ascii_lowercase());

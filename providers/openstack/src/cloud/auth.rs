@@ -1,6 +1,7 @@
 //! Obtains a Keystone token, with any of the supported `auth_type` values.
 //!
-//! This module sends each login once. `login` decides whether a login may be sent.
+//! This module never retries a login. The `login` module tracks rejected credentials and decides
+//! when another attempt is allowed.
 
 mod oidc;
 
@@ -40,7 +41,8 @@ pub(crate) struct Connection {
     pub(crate) token: HeaderValue,
     /// The token's user, project, roles and catalog.
     pub(crate) description: Value,
-    /// `None` if the token has no known expiry, or if its early renewal was already attempted.
+    /// When to renew the token, shortly before its expiry. `None` if the expiry is unknown, or if a
+    /// caller has already attempted the renewal.
     renew_at: Mutex<Option<Instant>>,
 }
 
@@ -111,7 +113,8 @@ pub(crate) fn keystone_url(settings: &Settings) -> Result<Url, String> {
         .ok_or_else(|| "`auth_url` is not an HTTP or HTTPS URL".to_owned())
 }
 
-/// Returns the configured `auth_type` without its version prefix, or the type that fits the secret.
+/// Returns the configured `auth_type` without its `v3` prefix. If `auth_type` is unset, infers the
+/// type from the credential in `settings`: a password, an application credential or a token.
 pub(crate) fn auth_type(settings: &Settings) -> &str {
     let has = |key| settings.get(key).is_some();
     match settings.get("auth_type") {
@@ -146,7 +149,8 @@ fn identity(settings: &Settings) -> Result<Value, LoginError> {
     Ok(identity)
 }
 
-/// Returns Keystone's name for an authentication method, and the method's part of the request.
+/// Returns Keystone's method name for `auth_type`, and the JSON credentials to send under that name
+/// in a login request.
 fn proof(auth_type: &str, settings: &Settings) -> Result<(&'static str, Value), LoginError> {
     let user_with = |secret: &str| -> Result<Value, LoginError> {
         let mut user = user(settings)?;
@@ -188,7 +192,9 @@ fn user(settings: &Settings) -> Result<Value, LoginError> {
     })
 }
 
-/// Refers to an object by the setting `KIND_id`, or else by `KIND_name`.
+/// Builds the JSON that identifies an object in a Keystone login request. For example, if `kind` is
+/// `project`, returns `{"id": ...}` from the setting `project_id`, or else `{"name": ...}` from
+/// `project_name`.
 fn reference(settings: &Settings, kind: &str) -> Option<Value> {
     let by = |field: &str| Some(json!({ field: settings.get(&format!("{kind}_{field}"))? }));
     by("id").or_else(|| by("name"))

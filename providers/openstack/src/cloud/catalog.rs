@@ -14,7 +14,8 @@ use crate::cloud::service::{Service, is_version};
 /// The region and endpoints at which a session reaches a service.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct Deployment {
-    /// `None` if neither the configuration nor the catalog names a region.
+    /// The region in which the session uses the service. `None` if neither the configuration nor
+    /// Keystone's catalog names a region.
     pub(crate) region: Option<String>,
     /// The normalized URLs of all the service's interfaces, or the endpoint override. Never empty.
     pub(crate) endpoints: BTreeSet<String>,
@@ -31,7 +32,8 @@ pub(crate) struct Catalog {
     pub(crate) user: Option<String>,
     /// Whether the token has the `admin` role, and can therefore see the objects of all projects.
     pub(crate) is_admin: bool,
-    /// The deployment of every service, or the reason why the service cannot be reached.
+    /// For each service, its region and endpoints, or a message that explains why the service
+    /// cannot be reached.
     pub(crate) deployments: BTreeMap<Service, Result<Deployment, String>>,
 }
 
@@ -61,7 +63,8 @@ fn items(list: &Value) -> impl Iterator<Item = &Value> {
     list.as_array().into_iter().flatten()
 }
 
-/// Returns the endpoints of a service. The first endpoint determines the default region.
+/// Returns the endpoints that the token's service catalog lists for `service`. The region of the
+/// first endpoint is used if the configuration names no region.
 fn listed_endpoints<'a>(service: Service, token: &'a Value, interface: &str) -> Vec<Endpoint<'a>> {
     let mut listed = Vec::new();
     for name in service.catalog_types() {
@@ -72,9 +75,10 @@ fn listed_endpoints<'a>(service: Service, token: &'a Value, interface: &str) -> 
             region: (endpoint["region"].as_str()).or(endpoint["region_id"].as_str()),
             url: endpoint["url"].as_str().unwrap_or_default(),
         }));
-        // Put the requested interface first, but only among the endpoints listed under the official
-        // service type. Also sorting those listed under an alias would change the default region,
-        // in which existing objects were created.
+        // Move endpoints with the requested interface to the front, but only those listed under the
+        // official service type. The first endpoint determines the default region. Sorting
+        // endpoints listed under an alias too could therefore select a different region than
+        // existing objects were created in.
         if *name == service.service_type() {
             listed.sort_by_key(|endpoint| endpoint.interface != interface);
         }
@@ -129,8 +133,8 @@ fn deployment(service: Service, token: &Value, settings: &Settings) -> Result<De
             region.map_or_else(String::new, |region| format!(" in region {region}"))
         )
     })?;
-    // If the catalog does not list this URL, record only the URL itself. An override may point to a
-    // different installation of the service than the catalog's endpoints.
+    // If the settings override the endpoint with a URL that is not in the catalog, discard the
+    // catalog's URLs. They may belong to a different installation of the service.
     if !endpoints.contains(&normalize(url)) {
         endpoints = BTreeSet::from([normalize(url)]);
     }

@@ -68,7 +68,8 @@ impl CloudEntry {
         }
     }
 
-    /// Merges the entry's layers with the settings of a template.
+    /// Returns the login settings for this cloud. Starts from the cloud's own settings, then
+    /// applies the region's values, the `OS_*` variables and `template`, in that order.
     pub(crate) fn resolve(&self, template: &Settings) -> Result<Settings, String> {
         let region = match template.get(REGION) {
             Some(region) => Some(region),
@@ -190,7 +191,8 @@ pub(crate) fn resolve(
     Ok(settings)
 }
 
-/// Resolves a configuration that has its own credentials, without any setting of the engine.
+/// Builds login settings for a template that includes its own credentials. The engine's
+/// `clouds.yaml` and `OS_*` variables are not used.
 fn resolve_inline(given: &Value, template: &Settings) -> Result<Settings, String> {
     let entry = CloudEntry {
         regions: regions(given).unwrap_or_default(),
@@ -199,7 +201,8 @@ fn resolve_inline(given: &Value, template: &Settings) -> Result<Settings, String
     entry.resolve(template)
 }
 
-/// Resolves the configuration of a stack that a Keystone user submitted.
+/// Builds login settings for a stack whose submitter authenticated to Anneal through Keystone. Such
+/// a stack uses its own credentials or a Keystone trust, never a cloud configured on the engine.
 fn resolve_delegated(
     given: &Value,
     template: &Settings,
@@ -225,8 +228,8 @@ fn resolve_delegated(
         "this engine cannot use a Keystone trust; start its member with --keystone, like the \
          other members",
     )?;
-    // Require a trust. Without one, the stack would act with the trustee's own roles instead of the
-    // submitting user's roles.
+    // Require a Keystone trust, which delegates the submitting user's roles to Anneal's service
+    // user (the trustee). Without a trust, the stack would act with the service user's own roles.
     let trust = given["delegated"]["trust"].as_str();
     let trust = trust.filter(|trust| !trust.is_empty());
     let trust = trust.ok_or("the stack has no Keystone trust; submit the stack again")?;

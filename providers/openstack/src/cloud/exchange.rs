@@ -96,8 +96,8 @@ impl<'a> ServiceRequest<'a> {
         self
     }
 
-    /// Returns the path and body as a string, which is searched for the objects that the request
-    /// refers to.
+    /// Joins the request's path and body into a string. `absence::is_proven` searches the string to
+    /// check that a 404 is about an object that this request names.
     fn subject(&self) -> String {
         format!("{} {}", self.path, self.body.unwrap_or(&Value::Null))
     }
@@ -155,13 +155,14 @@ impl ServiceResponse {
         String::from_utf8_lossy(&self.bytes)
     }
 
-    /// Whether the status means "not found", but the response does not prove absence.
+    /// Whether the status is 404 or 410 although the object may still exist, for example because a
+    /// proxy sent the response.
     fn is_unproven_absence(&self) -> bool {
         matches!(self.status, StatusCode::NOT_FOUND | StatusCode::GONE) && !self.is_absent
     }
 
-    /// Returns whether a 200 response came from another server than the service, such as a proxy
-    /// that serves a maintenance page.
+    /// Returns whether a 200 response lacks the JSON that the service would send. Such a response
+    /// probably comes from a different server, such as a proxy that serves a maintenance page.
     fn is_foreign_page(&self, request: &ServiceRequest<'_>) -> bool {
         let has_bare_lists = matches!(request.service, Service::Alarming | Service::ObjectStore);
         let is_expected = match request.method {
@@ -216,7 +217,8 @@ impl ServiceResponse {
             detail.contains("quota") || detail.contains("limit exceeded")
         };
         let failure = match self.status.as_u16() {
-            // The next attempt logs in again.
+            // The token was rejected. The failure is transient, because the next attempt logs in
+            // again.
             401 => Failure::nothing_done(FailureClass::Transient, message),
             413 | 429 => Failure::nothing_done(FailureClass::Quota, message),
             403 | 409 if over_quota() => Failure::nothing_done(FailureClass::Quota, message),
@@ -253,8 +255,8 @@ impl Default for ReadBackoff {
 const LOAD_BALANCER_BUSY_TIMEOUT: Duration = Duration::from_secs(120);
 /// Backoff after a 429 or 503 response without a `Retry-After` header.
 const DEFAULT_BACKOFF: Duration = Duration::from_secs(2);
-/// Maximum backoff for reads. Writes fail instead of waiting, and pass the requested delay to the
-/// leader.
+/// Maximum time for which reads pause after a 429 or 503 response. Writes do not pause: they fail,
+/// and report the `Retry-After` delay to the leader, which schedules the retry.
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 
 impl ReadBackoff {
@@ -367,7 +369,8 @@ impl Cloud {
         let bytes = response.bytes().await.map_err(failure)?;
         let body = serde_json::from_str(&String::from_utf8_lossy(&bytes)).unwrap_or_default();
         let is_proven = || match request.service {
-            // Swift's errors have no envelope, but a proxy's 404 lacks Swift's transaction ID.
+            // Swift has no JSON error format by which to recognize its 404 responses. Check for
+            // Swift's transaction ID header instead, which a proxy's 404 lacks.
             Service::ObjectStore => headers.contains_key("x-trans-id"),
             service => absence::is_proven(service, &body, &request.subject()),
         };
@@ -412,7 +415,8 @@ impl Cloud {
             Some(body) => builder
                 .header(CONTENT_TYPE, json_type)
                 .body(body.to_string()),
-            // Swift and some proxies reject these methods without a length.
+            // Send `Content-Length: 0`, because Swift and some proxies reject a `PUT` or `POST`
+            // without that header.
             None if matches!(request.method, Method::PUT | Method::POST) => {
                 builder.header(CONTENT_LENGTH, 0)
             }

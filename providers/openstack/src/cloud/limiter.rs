@@ -14,7 +14,8 @@ use crate::cloud::Service;
 
 /// Maximum number of concurrent write requests per session and service.
 const MAX_CONCURRENT_WRITES: usize = 8;
-/// Every nth permit goes to the oldest waiter, to prevent starvation.
+/// A freed permit normally goes to the newest waiting request. Every `OLDEST_EVERY`th permit goes
+/// to the oldest request instead, to prevent starvation.
 const OLDEST_EVERY: usize = 4;
 
 /// The write queues of all services of a cloud.
@@ -66,7 +67,8 @@ impl WriteLimiter {
 }
 
 impl Queue {
-    /// Removes and returns the next waiter. If the queue is empty, frees a slot and returns `None`.
+    /// Dequeues the request that should receive a released write permit. If no request is waiting,
+    /// decrements `in_flight` and returns `None`.
     fn next_waiter(&mut self) -> Option<oneshot::Sender<WritePermit>> {
         // Skip waiters that were cancelled.
         self.waiting.retain(|next| !next.is_closed());
@@ -119,7 +121,8 @@ mod tests {
                 "all permits should be in use"
             );
         }
-        // A cancelled waiter must not leak a permit.
+        // Cancel a waiting request, to check that the limiter skips the request without losing a
+        // permit.
         drop(waiting.remove(3));
         let mut order = Vec::new();
         while !waiting.is_empty() {

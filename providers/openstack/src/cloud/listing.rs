@@ -125,7 +125,8 @@ impl Collection {
     }
 }
 
-/// Batches up to this size use individual requests instead of a listing that filters by ID.
+/// A batch of at most this many reads fetches each object with its own request. Larger batches can
+/// use a list request that filters by ID.
 const MAX_INDIVIDUAL_READS: usize = 3;
 /// Maximum number of concurrent single-object requests in a batch.
 const MAX_CONCURRENT_READS: usize = 8;
@@ -155,7 +156,8 @@ pub(crate) struct ObjectCache(Mutex<BTreeMap<(&'static str, String), CachedObjec
 /// Reads that are waiting for their batch to be sent, keyed by collection path.
 pub(crate) type PendingReads = Batches<ReadResult>;
 
-/// Rewrites a child object's ID to `PARENT:CHILD`, and keeps the original ID for `get_resource`.
+/// Rewrites the `id` of a nested object to `PARENT:CHILD`. The original ID moves to the `REFERENCE`
+/// field, which the template function `get_resource` returns.
 pub(crate) fn with_parent_id(parent: &str, mut child: Value) -> Value {
     let child_id = child["id"].take();
     child["id"] = format!("{parent}:{}", child_id.as_str().unwrap_or_default()).into();

@@ -22,10 +22,11 @@ const PAUSE_GROWTH: u32 = 4;
 /// Maximum delay between login attempts. The cap ensures that an unlocked account is used again
 /// without restarting the engine.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
-/// After a successful login, further logins to the same account may run concurrently for this long.
+/// How long a successful login counts as proof that an account's credentials are valid. During this
+/// time, logins to the account may run concurrently instead of one at a time.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);
-/// Limit on tracked accounts, to bound memory. At the limit, accounts without an active rejection
-/// are evicted.
+/// Maximum number of accounts whose login history is kept, to bound memory. At the limit, all
+/// accounts are evicted except those that are still blocked after a rejected login.
 const MAX_ACCOUNTS: usize = 4096;
 
 /// Digest of a set of credentials, including their secrets.
@@ -77,8 +78,8 @@ struct Account {
 #[derive(Default)]
 struct History {
     verified_at: Option<Instant>,
-    /// Rejections, keyed by credentials and scope. A rejected unscoped login blocks the whole
-    /// account.
+    /// Rejected logins, keyed by a digest of the credentials and the requested scope, such as a
+    /// project. If a login without a scope is rejected, logins are blocked for every scope.
     rejections: HashMap<CredentialsKey, Rejection>,
 }
 

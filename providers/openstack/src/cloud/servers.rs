@@ -18,11 +18,13 @@ use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::listing::Collection;
 use crate::cloud::{Cloud, Service};
 
-/// A temporary state of a server, expressed as a filter of Nova's brief server listing.
+/// A temporary state of a server, such as building or deleting. `filter` is the query with which
+/// `GET /servers` lists the servers in that state.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Transition {
     filter: &'static str,
-    /// The first microversion in which the filter is available to every user.
+    /// The Nova API microversion that a non-admin user needs for `filter`. `None` if the base
+    /// version suffices.
     version: Option<&'static str>,
 }
 
@@ -37,11 +39,12 @@ impl Transition {
     };
 }
 
-/// How many servers a listing may return in addition to the awaited servers. Other stacks of the
-/// project may have servers in the same transition.
+/// Extra entries to request when listing the servers that are building or being deleted, beyond the
+/// number being polled. The list may also contain servers of other stacks in the project.
 const MAX_OTHER_SERVERS: usize = 20;
 
-/// A session's state for [`Cloud::is_in_transition`].
+/// Per-session state that lets concurrent calls to [`Cloud::is_in_transition`] share a single
+/// listing of the servers that are building or being deleted.
 #[derive(Default)]
 pub(crate) struct TransitionChecks {
     batches: Batches<bool>,
@@ -83,7 +86,7 @@ impl Cloud {
             let listed = cloud.list_in_transition(transition, limit).await;
             let listed = listed.unwrap_or_default();
             for (id, sender) in batch {
-                // The caller may have been cancelled.
+                // Ignore a send error, which only means that the waiting caller was cancelled.
                 let _ = sender.send(listed.contains(&id));
             }
         };
@@ -92,7 +95,8 @@ impl Cloud {
         listed.await.unwrap_or_default()
     }
 
-    /// Returns the IDs of the newest servers in `transition`, or `None` if the request failed.
+    /// Lists the IDs of up to `limit` of the newest servers in the state `transition` (building or
+    /// deleting). Returns `None` if the request failed.
     async fn list_in_transition(
         &self,
         transition: Transition,

@@ -91,7 +91,8 @@ impl Service {
             Self::KeyManager => Some("v1"),
             Self::ObjectStore | Self::Orchestration => None,
         };
-        // Old catalogs still list Keystone and Glance with versions that no longer exist.
+        // Drop the version from Keystone and Glance URLs, because old catalogs list API versions
+        // that no longer exist. The current version is appended below.
         if matches!(self, Self::Identity | Self::Image) {
             segments.pop_if(|last| is_version(last));
         }

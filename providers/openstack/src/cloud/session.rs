@@ -88,10 +88,10 @@ impl Session {
         self.connection()
     }
 
-    /// Logs in again to replace the token of `expired`.
+    /// Logs in again to replace the token of `expired`, unless another caller already has.
     ///
-    /// All failures are transient, so that a password rotation does not make an operation abandon
-    /// the server it is waiting for.
+    /// Every failure is reported as transient, even a rejected password. Otherwise, rotating the
+    /// password while an operation waits for a server would make the operation abandon that server.
     pub(crate) async fn renew(&self, expired: &Arc<Connection>) -> Result<(), Failure> {
         let _renewal = self.renewal.lock().await;
         if !Arc::ptr_eq(&self.connection(), expired) {
@@ -121,8 +121,9 @@ impl Session {
         self.retired.store(true, Ordering::Relaxed);
     }
 
-    /// Retires the session unless it was opened very recently. Called when a response suggests that
-    /// the catalog is out of date.
+    /// Marks the session as stale, so that the next operation logs in again and gets a new service
+    /// catalog. Called when a response suggests that the catalog is out of date. Does nothing if
+    /// the session is younger than `MIN_AGE_TO_RETIRE`.
     pub(crate) fn suspect(&self) {
         if self.opened_at.elapsed() >= MIN_AGE_TO_RETIRE {
             self.retire();

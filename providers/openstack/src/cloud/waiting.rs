@@ -11,11 +11,12 @@ const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The polling interval is the elapsed time divided by this value, so long operations are polled
-/// less often. After alignment, a wait ends at most an eighth of its duration late.
+/// less often. Even after polls are aligned to shared polling rounds, the delay in noticing
+/// completion is at most an eighth of the operation's duration.
 const POLL_INTERVAL_DIVISOR: u32 = 16;
 
-/// Paces a polling loop. The call is reported as waiting from the first sleep until the poller is
-/// dropped.
+/// Sleeps between the iterations of a polling loop. From the first sleep until the poller is
+/// dropped, the provider call is reported to the engine as waiting.
 pub(crate) struct Poller<'a> {
     ctx: &'a CallContext,
     since: Instant,
@@ -47,9 +48,10 @@ impl<'a> Poller<'a> {
     }
 }
 
-/// Returns the time until the next polling round.
+/// Returns the time until the next poll. `pause` is rounded up to `MIN_POLL_INTERVAL` times a power
+/// of two, and polls happen when the clock reaches a multiple of that interval.
 ///
-/// Rounds are aligned, so calls with similar intervals poll together and share a listing. Polling
+/// Calls with similar intervals therefore poll at the same moment and share a list request. Polling
 /// servers individually would put nearly as much load on Nova and Neutron as creating them.
 fn until_next_round(pause: Duration, now: BootTime) -> Duration {
     let mut interval = MIN_POLL_INTERVAL;

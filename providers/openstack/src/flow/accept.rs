@@ -48,9 +48,9 @@ impl Flow<'_> {
         paths.copy(&current, &mut properties);
         let completed = complete(&properties);
         for name in self.call.schema.properties.iter().map(|it| &it.name) {
-            // Record the accepted values as applied. Do the same for the ignored properties of an
-            // imported object, because the import marks them as changed if they differ from the
-            // template.
+            // Record each value that was copied from the object as applied, so that the next update
+            // sees no change. For an imported object, do so for every ignored property, because the
+            // import marks any property that differs from the template as changed.
             if properties.get(name) != applied.get(name) || (record.imported && is_ignored(name)) {
                 record.made_of.record(name, &completed);
             }

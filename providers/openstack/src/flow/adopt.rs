@@ -18,12 +18,13 @@ const IDENTIFYING: [&str; 5] = [
     "security_group",
 ];
 
-/// The kind of evidence that an object belongs to a resource.
+/// How adoption decides that an existing cloud object belongs to a resource in the template.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Evidence {
-    /// The object has the resource's name, or was created under the resource's generated name.
+    /// The object has the name that the template declares, or was created under the name that
+    /// Anneal generates for the resource.
     Name,
-    /// The object has no name, so it belongs to the resource only if its properties match.
+    /// The object has no name to compare, so its properties must match those in the template.
     Properties,
 }
 
@@ -105,8 +106,9 @@ impl Flow<'_> {
         let declared = properties.get("name").and_then(Value::as_str);
         let is_named = match declared.filter(|declared| !declared.is_empty()) {
             Some(declared) if name == declared => true,
-            // With `TagLocation::Name`, an object is created under its generated name and renamed
-            // afterwards. The previous cluster may have been lost between the two steps.
+            // Also accept the generated name for types with `TagLocation::Name`. Their objects are
+            // created under that name and then renamed to the declared name, and the previous
+            // cluster may have been lost before the rename.
             Some(_) => tag == TagLocation::Name && is_physical_name_of(ctx, name),
             None => is_physical_name_of(ctx, name),
         };

@@ -53,7 +53,8 @@ impl Flow<'_> {
         let mismatches = self.mismatches(&object, properties).await?;
         self.refuse_conflicts(&mismatches)?;
         let kind = self.kind;
-        // A preview has fencing token 0, and must not write the tag.
+        // Write the ownership tag only for a real import. A preview must not modify the object, and
+        // is recognized by its fencing token of 0.
         if self.call.ctx.fencing_token != 0 {
             kind.write_tag(&self.call, &object).await?;
             let tagged = read_live(&self.call, kind, id(&object)?).await?;
@@ -84,9 +85,11 @@ impl Flow<'_> {
         self.build_result_with(&object, record).await
     }
 
-    /// Reads an object that has no persisted state, for an import preview or an `external_id`.
-    /// Planning against the result yields a replacement if and only if [`Self::import_object`]
-    /// would report a conflict.
+    /// Reads an object that Anneal does not manage, for an import preview or a resource with an
+    /// `external_id`.
+    ///
+    /// The returned state is built so that a plan predicts the import: the plan shows a replacement
+    /// exactly when [`Self::import_object`] would report a conflict.
     pub(super) async fn inspect(
         &self,
         given: &str,
@@ -112,8 +115,9 @@ impl Flow<'_> {
                 found,
             });
         }
-        // Record disruptive properties as already applied, so that a server's update policies
-        // cannot turn the difference into a replacement.
+        // Treat the `DISRUPTIVE` properties as if they already had their declared values. Otherwise
+        // a server's update policy could turn a difference in such a property into a planned
+        // replacement.
         for (name, value) in properties {
             if self.is_disruptive(name) {
                 actual.insert(name.clone(), value.clone());
@@ -195,7 +199,8 @@ impl Flow<'_> {
     }
 
     fn report_mismatches(&self, mismatches: &Mismatches, properties: &Values) {
-        // Defaults count as undeclared, so they never cause drift.
+        // List the properties whose value differs from the default. Only these count as declared,
+        // and only a declared property can drift.
         let declared = PropertyDigests::of(properties).changed(self.call.schema, &Values::new());
         let declared: Vec<String> = declared.iter().map(top_level_name).collect();
         let (drift, retained): (Vec<&String>, Vec<&String>) = mismatches
@@ -215,11 +220,12 @@ impl Flow<'_> {
     }
 }
 
-/// Resolves the import ID of a link between objects. The link itself is identified by its
-/// properties.
+/// Returns the physical ID for importing a link between objects, such as a router interface. The
+/// link is looked up by `properties`. The import ID `given` serves only as a check: each of its
+/// UUIDs must occur in the link's ID.
 ///
-/// Heat exports such IDs as `ROUTER:subnet_id=SUBNET`, as the ID of one linked object, or as an
-/// internal database key. Every UUID in `given` must occur in the declared link.
+/// The format of `given` varies, because Heat exports `ROUTER:subnet_id=SUBNET`, the ID of a linked
+/// object, or an internal database key.
 pub(crate) async fn link_id<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,

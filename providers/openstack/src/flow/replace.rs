@@ -94,7 +94,8 @@ impl Flow<'_> {
             properties: prior.properties.unwrap_or(&unknown),
             attributes: prior.attributes,
         };
-        // Retry a restore here, because the engine only logs its failure. The engine retries the
+        // `Restore` gives the old object its ports or addresses back after a failed replacement.
+        // Retry that step here, because the engine only logs its failure. The engine retries the
         // other steps itself.
         if matches!(step, HandoverStep::Restore) {
             for pause in RESTORE_PAUSES {

@@ -72,7 +72,8 @@ pub(super) fn check(properties: &Values, unknown: &[PropertyPath]) -> Vec<Diagno
         // A reference to a resource that does not exist yet appears in `unknown` instead of in the
         // values.
         let has = |word| role.get(word).is_some() || unknown.contains(&path.name(word));
-        // An entry that is entirely unknown is null and cannot be checked yet.
+        // Skip a `roles` entry that is not an object. An entry whose value is not known yet is
+        // represented as null.
         role.is_object() && has("project") == has("domain")
     };
     let roles = roles.into_iter().flatten().enumerate();

@@ -58,7 +58,7 @@ pub(super) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     ]
 }
 
-/// Replaces the object's `id` with the link's composite ID.
+/// Sets the `id` field of `object` to the physical ID of a link, such as `ROUTER:NETWORK`.
 fn with_id(mut object: Value, id: String) -> Value {
     object["id"] = id.into();
     object
@@ -252,7 +252,8 @@ struct AssociationKind {
     descriptor: TypeDescriptor,
     /// The property that names the floating IP.
     address: &'static str,
-    /// The property that names the port or server.
+    /// Name of the template property that specifies the port or server with which the floating IP
+    /// is associated, such as `port_id`.
     end: &'static str,
     after: &'static [ImplicitDependency],
 }
@@ -399,8 +400,9 @@ impl ResourceType for FloatingIpAssociation {
         properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        // Neutron cannot choose among several addresses of a port, so an association that no longer
-        // declares an address keeps its current address.
+        // Skip the update if the port is unchanged and the template specifies no fixed IP, so the
+        // association keeps its current address. Neutron cannot choose an address itself if the
+        // port has several.
         let keeps_address = !properties.contains_key("fixed_ip_address")
             && object["port_id"] == self.port(call, properties).await?;
         if !keeps_address {
@@ -492,8 +494,8 @@ impl ResourceType for FloatingIpAssociation {
         properties: &Values,
         name: &str,
     ) -> Comparison {
-        // `import_id` has already checked both linked objects, so only the fixed IP remains to be
-        // compared.
+        // Compare only the fixed IP. `import_id` has already checked that the floating IP and its
+        // port or server match the template.
         if name != "fixed_ip_address" {
             return Ok(None);
         }

@@ -52,7 +52,8 @@ impl ResourceType for Port {
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
-        // A port that is created before the network has a subnet never receives an address.
+        // Create a port after the subnets of its network. A port that is created before the network
+        // has a subnet never receives an address.
         comes_after(schema, &[("OS::Neutron::Subnet", "network", "network")]);
     }
 
@@ -256,7 +257,8 @@ pub(super) async fn addresses_body(call: &Call<'_>, addresses: &[Value]) -> Resu
     Ok(entries.into())
 }
 
-/// Filters out the addresses that the replacement port declares.
+/// Returns `addresses` without the IP addresses that the replacement port needs. `successor` holds
+/// the properties of that port, including its `fixed_ips`.
 fn without_addresses_of(successor: &Values, addresses: &[Value]) -> Vec<Value> {
     let declared = successor.get("fixed_ips").and_then(Value::as_array);
     let is_needed = |address: &Value| {

@@ -155,7 +155,8 @@ impl ResourceType for ExtraRoute {
         given: &str,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Heat exports `ROUTER:DESTINATION:NEXTHOP`.
+        // Accept the ID either in Anneal's format, `ROUTER:DESTINATION via NEXTHOP`, or as Heat
+        // exports it, `ROUTER:DESTINATION:NEXTHOP`.
         let found = self.find(call, Some(properties)).await?;
         Ok(found.filter(|id| id == given || id.replace(" via ", ":") == given))
     }
@@ -167,7 +168,7 @@ impl ResourceType for ExtraRoute {
     }
 }
 
-/// A set of routes on the same router.
+/// `OS::Neutron::ExtraRouteSet`: several static routes on a router, managed as a single resource.
 struct ExtraRouteSet;
 
 #[async_trait]

@@ -262,8 +262,8 @@ async fn default_egress_rules(
     let path = "default-security-group-rules?direction=egress&used_in_non_default_sg=true";
     let request = ServiceRequest::get(Service::Network, path);
     let response = call.cloud.execute(call.ctx, request).await?;
-    // Configurable default rules exist since OpenStack 2023.2, and policy may hide them from this
-    // user.
+    // Assume the standard allow-all rules if the cloud's defaults cannot be listed. The API was
+    // added in OpenStack 2023.2, and Neutron's policy may deny this user access.
     if matches!(
         response.status,
         StatusCode::NOT_FOUND | StatusCode::FORBIDDEN
@@ -315,7 +315,8 @@ async fn declared_rules(
         if rule.get("protocol").is_some_and(|protocol| protocol == "") {
             rule.remove("protocol");
         }
-        // Neutron normalizes a prefix to its network address.
+        // Clear the host bits as Neutron does (`10.0.0.5/24` becomes `10.0.0.0/24`), so that the
+        // declared rule compares equal to the stored rule.
         if let Some(Value::String(prefix)) = rule.get_mut("remote_ip_prefix") {
             *prefix = network_of(prefix);
         }

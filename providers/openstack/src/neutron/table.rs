@@ -32,7 +32,8 @@ struct Row {
     after: &'static [ImplicitDependency],
 }
 
-/// Overrides the tag location, for types that have no description field.
+/// Changes where a resource type stores its ownership tag. Used for types whose objects have no
+/// description field to hold the tag.
 const fn with_tag_location(row: Row, tag: TagLocation) -> Row {
     let object = TypeDescriptor {
         tag,
@@ -131,8 +132,8 @@ const ROWS: &[Row] = &[
             Field::or_null("fixed_ip_address"),
             Field::entries("value_specs"),
         ],
-        // A floating IP can be reached or associated only after a router connects the external
-        // network to the subnet.
+        // Implicit dependencies on routers. A floating IP can be reached or associated only after a
+        // router connects the external network to the port's subnet.
         &[
             ("OS::Neutron::RouterGateway", "floating_network", "network"),
             (
@@ -241,8 +242,8 @@ pub(crate) fn one_of(
     unknown: &[PropertyPath],
     names: [&str; 2],
 ) -> Vec<Diagnostic> {
-    // Also check the deprecated alias `NAME_id`, because `unknown` lists properties under the names
-    // that the template uses.
+    // A property also counts as set if its value is not known yet. `unknown` lists such properties
+    // as the template spells them, so check the deprecated alias `NAME_id` too.
     let is_unknown = |name: &str| {
         let alias = format!("{name}_id");
         let mut tops = unknown.iter().filter_map(PropertyPath::top);
@@ -407,8 +408,9 @@ impl ResourceType for NetworkObject {
     ) -> Comparison {
         let is_declared = properties.get(name).is_some_and(|value| *value != "");
         match (self.descriptor().type_name, name) {
-            // Compare undeclared fields too: an existing rule with an extra restriction is a
-            // different rule.
+            // For a security group rule, also compare the fields that the template omits. An
+            // existing rule with an extra restriction, such as a port range, is not the declared
+            // rule.
             (RULE, _)
                 if !is_declared
                     && name != "description"
@@ -417,7 +419,8 @@ impl ResourceType for NetworkObject {
                 let found = self.observed_value(object, name).unwrap_or_default();
                 Ok(mismatch(name, &Value::Null, &found))
             }
-            // Neutron does not report the subnet of a floating IP.
+            // Assume that `floating_subnet` matches, because Neutron does not report the subnet of
+            // a floating IP.
             (_, "floating_subnet") => Ok(None),
             (_, "gateway_ip") if is_declared && properties[name] == AUTOMATIC => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
@@ -426,7 +429,7 @@ impl ResourceType for NetworkObject {
 
     async fn write_tag(&self, call: &Call<'_>, object: &Value) -> Result<(), Failure> {
         match self.descriptor().type_name {
-            // Rules are immutable.
+            // Security group rules cannot be modified, so an imported rule gets no ownership tag.
             RULE => Ok(()),
             _ => crate::object::tag::tag_existing(call, self.descriptor(), object).await,
         }

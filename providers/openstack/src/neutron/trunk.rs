@@ -48,12 +48,14 @@ fn description(trunk: &Value) -> &str {
     trunk["description"].as_str().unwrap_or_default()
 }
 
-/// Returns whether Neutron refuses to delete the trunk or to change its subports.
+/// Returns whether the trunk is administratively down. Neutron refuses to delete such a trunk or to
+/// change its subports.
 fn is_disabled(trunk: &Value) -> bool {
     trunk["admin_state_up"] == false
 }
 
-/// Returns whether the trunk's description contains both an ownership tag and other text.
+/// Returns whether the ownership tag should move from the trunk's description to its Neutron tags.
+/// That is the case if the description contains other text besides the tag.
 fn has_tag_to_move(trunk: &Value) -> bool {
     instance_in(description(trunk)).is_some() && !strip_tag(description(trunk)).is_empty()
 }
@@ -144,7 +146,8 @@ impl ResourceType for Trunk {
     ) -> Result<UpdateOutcome, Failure> {
         let mut plain = changed.clone();
         if plain.remove("sub_ports") {
-            // The same update may enable the trunk, which must happen before the subports change.
+            // Neutron refuses to change the subports of a disabled trunk. Apply the other
+            // properties first, because they may enable the trunk.
             if is_disabled(object) {
                 update_fields(self, call, object, properties, &plain).await?;
                 plain.clear();
@@ -156,7 +159,8 @@ impl ResourceType for Trunk {
                 others.cloned().collect()
             };
             let trunk_path = TRUNK.collection.object_path(id(object)?);
-            // Remove first, so that a subport with a new segmentation ID can be added again.
+            // Remove subports before adding any. A subport whose segmentation ID changed is in both
+            // lists, and must be removed before being added again.
             for (action, ports) in [
                 ("remove_subports", difference(&existing, &wanted)),
                 ("add_subports", difference(&wanted, &existing)),

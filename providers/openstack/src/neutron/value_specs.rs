@@ -33,7 +33,8 @@ pub(super) fn for_update(object: &Value, properties: &Values) -> Values {
     properties
 }
 
-/// Compares collections exactly, and scalars regardless of whether the template quotes them.
+/// Returns whether a `value_specs` entry matches the object's current value. A quoted scalar
+/// matches its unquoted form, so `"1500"` equals `1500`. Lists and maps must be exactly equal.
 fn is_same(field: &str, declared: &Value, current: &Value) -> bool {
     match declared {
         Value::String(text) if !text.is_empty() => satisfies(field, declared, current),

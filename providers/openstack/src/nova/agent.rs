@@ -14,7 +14,8 @@ use crate::cloud::exchange::url_encode;
 /// Name of the metadata key and of the attribute that hold the token's digest.
 pub(super) const DIGEST: &str = agent::TOKEN_DIGEST;
 
-/// The files from which images read the agent's first configuration. Heat writes both.
+/// Paths inside a server from which `os-collect-config` may read its initial configuration,
+/// depending on the image. Heat writes both files.
 const CONFIG_FILES: [&str; 2] = [
     "/var/lib/heat-cfntools/cfn-init-data",
     "/var/lib/cloud/data/cfn-init-data",
@@ -42,7 +43,8 @@ impl AgentConfig {
     }
 }
 
-/// The content of the agent's first configuration file.
+/// The initial JSON configuration of the `os-collect-config` agent, delivered to a server as part
+/// of its user data.
 #[derive(Clone)]
 pub(super) struct AgentPart(Value);
 
@@ -81,7 +83,8 @@ impl AgentPart {
         let files = files.as_array_mut();
         let files = files.ok_or_else(|| invalid("`storage.files` must be a list"))?;
         let source = format!("data:,{}", url_encode(&self.0.to_string()));
-        // Version 2 of Ignition requires `filesystem`, and version 3 ignores the key.
+        // Always include `filesystem`, so that the entries work with both Ignition versions.
+        // Version 2 requires the key, and version 3 ignores it.
         files.extend(CONFIG_FILES.map(|path| {
             json!({
                 "filesystem": "root",

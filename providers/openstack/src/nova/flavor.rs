@@ -102,7 +102,8 @@ impl ResourceType for Flavor {
         _properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        // Only extra specs and project access can change in place, and `complete` applies them.
+        // No request is needed here. Only extra specs and project access can change in place, and
+        // the `complete` step applies both after this method returns.
         Ok(UpdateOutcome::Applied)
     }
 

@@ -16,7 +16,9 @@ use crate::object::compare::if_resolved;
 use crate::object::tag::TagLocation;
 use crate::object::{Call, ResourceType};
 
-/// Executes a handover step on the old server.
+/// Runs `step` on a server that is being replaced. For example, a step releases the ports that the
+/// new server needs, or reattaches them after a failed replacement. Does nothing if the old server
+/// no longer exists.
 pub(super) async fn step(
     call: &Call<'_>,
     old: &Predecessor<'_>,
@@ -67,8 +69,9 @@ async fn release(
     detach(call, old.id, &held, &implicit).await
 }
 
-/// Fails if the successor needs a volume that is attached to the old server. Nova cannot detach a
-/// boot volume, and Heat does not move other volumes either.
+/// Fails if the replacement server, whose properties are `successor`, needs a volume that is still
+/// attached to the old server. Volumes are never moved: Nova cannot detach a boot volume, and Heat
+/// does not move other volumes either.
 async fn refuse_attached_volumes(
     call: &Call<'_>,
     old: &Predecessor<'_>,

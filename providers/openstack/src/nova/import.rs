@@ -22,7 +22,8 @@ use crate::object::{Call, ObjectRecord};
 /// removes the key.
 pub(super) const PORTS_KEY: &str = "imported_ports";
 
-/// Carries the value of [`PORTS_KEY`] in the server object until it is persisted.
+/// Temporary field in a server's JSON that holds the ports imported with the server, until they are
+/// persisted under [`PORTS_KEY`].
 pub(super) const PORTS_NOTE: &str = "anneal:imported_ports";
 
 /// Compares one property of a server.
@@ -105,8 +106,9 @@ pub(super) async fn tag_ports(call: &Call<'_>, server: &Value) -> Result<(), Fai
     Ok(())
 }
 
-/// Records the interfaces that the template declares, and their implicit ports. Any other interface
-/// is assumed to have been added by the operator, and is never detached.
+/// Records which interfaces of an imported server match the template, and which of their ports
+/// belong to the server rather than to a port resource. Any other interface is assumed to have been
+/// added by the operator, and is never detached.
 pub(super) async fn annotate(
     call: &Call<'_>,
     server: &mut Value,
@@ -132,8 +134,8 @@ pub(super) async fn annotate(
     Ok(())
 }
 
-/// Returns the imported implicit ports that still exist and have not been claimed by another
-/// resource.
+/// Returns the ports that were imported as part of this server. Skips ports that were deleted, and
+/// ports whose ownership tag now names another instance in this cluster.
 pub(super) async fn imported_ports(
     call: &Call<'_>,
     record: &ObjectRecord,

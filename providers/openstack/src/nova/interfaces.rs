@@ -61,8 +61,9 @@ fn take_match(network: &Value, left: &mut Vec<Value>) -> Option<Value> {
     Some(left.remove(position))
 }
 
-/// Matches network entries to interfaces. Returns the interface of each entry, and the unmatched
-/// interfaces. Entries with a port or fixed IP are matched first.
+/// Pairs each entry of the `networks` property with an attached interface from `left`. Returns the
+/// interface for each entry, if any, and the leftover interfaces. Entries with a port or fixed IP
+/// go first, so that a less specific entry cannot take their interface.
 fn match_interfaces(networks: &[Value], mut left: Vec<Value>) -> (Vec<Option<Value>>, Vec<Value>) {
     let takes_any = |at: &usize| {
         let network = &networks[*at];
@@ -79,12 +80,13 @@ fn match_interfaces(networks: &[Value], mut left: Vec<Value>) -> (Vec<Option<Val
 
 /// Distinguishes the template's interfaces from interfaces that were attached outside Anneal.
 struct ManagedInterfaces<'a> {
-    /// The server's implicit ports, either tagged or imported.
+    /// The ports that belong to the server rather than to a separate port resource. They are
+    /// recognized by their ownership tag, or were recorded when the server was imported.
     implicit_ports: Vec<Value>,
     /// MAC addresses of the previously declared interfaces, if they were recorded.
     recorded_macs: Option<&'a Vec<Value>>,
-    /// Port IDs of the declared interfaces that have no IP address. A server does not report these
-    /// interfaces, so they are missing from `recorded_macs`.
+    /// Port IDs of the template's interfaces that have no IP address. Nova omits such interfaces
+    /// from the server's `addresses`, so they are missing from `recorded_macs`.
     addressless: Vec<Value>,
 }
 
@@ -125,8 +127,9 @@ fn is_addressless(interface: &Value) -> bool {
     interface["fixed_ips"].as_array().is_none_or(Vec::is_empty)
 }
 
-/// Fails if a declared interface would be detached although its entry is unchanged. This happens
-/// when a name in the template now resolves to a different network or port.
+/// Fails if an update would detach an interface whose entry in the `networks` property is
+/// unchanged. This happens when the entry names a network or port, and that name now belongs to a
+/// different object.
 fn refuse_reused_name(
     before: &ObjectRecord,
     properties: &Values,
@@ -193,8 +196,9 @@ pub(super) async fn change(
     wait_until_unlisted(call, server, &gone).await?;
     let mut addresses = Vec::with_capacity(wanted.len());
     for (network, interface) in wanted.iter().zip(found) {
-        // An existing interface that is not managed yet also counts as new. An interrupted attempt
-        // may have attached the interface without configuring its port.
+        // Also configure the port of an attached interface that is not yet recorded as belonging to
+        // the template. An interrupted attempt may have attached the interface without configuring
+        // its port.
         let is_new = interface
             .as_ref()
             .is_none_or(|found| !managed.contains(found));
@@ -340,8 +344,9 @@ async fn has_port_security(call: &Call<'_>, network: &Value) -> Result<bool, Fai
     Ok(network.is_none_or(|network| network["port_security_enabled"] != false))
 }
 
-/// Returns the MAC addresses of the declared interfaces, for persisting. All interfaces of a new
-/// server count as declared.
+/// Returns the MAC addresses of the interfaces that the template declares, to be stored in the
+/// server's `ObjectRecord`. If no list was recorded yet, as for a new server, all interfaces count
+/// as declared.
 pub(super) fn declared_macs(server: &Value, before: Option<&ObjectRecord>) -> Value {
     let known = before.map(|record| &record.own["interfaces"]);
     if let Some(known @ Value::Array(_)) = server.get(DECLARED).or(known) {
@@ -405,8 +410,8 @@ async fn associate(call: &Call<'_>, address: &str, port: &Value) -> Result<(), F
     call.send(request).await.map(drop)
 }
 
-/// Associates a floating IP with `port`, unless the floating IP was deleted or its current port is
-/// attached to a device.
+/// Associates the floating IP `address` with `port`. Does nothing if the floating IP was deleted or
+/// is in use, meaning that its current port is attached to a device.
 pub(super) async fn associate_if_unused(
     call: &Call<'_>,
     address: &str,

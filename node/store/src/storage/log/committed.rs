@@ -1,7 +1,9 @@
-//! Protects committed entries from a leader whose log lacks them.
+//! Rejects requests from a leader whose log conflicts with entries that this member knows to be
+//! committed.
 //!
-//! Raft never elects such a leader, unless a member's files were rolled back. openraft therefore
-//! assumes that committed entries match, and would skip the leader's entries at those indexes.
+//! Raft elects such a leader only if a member's files were rolled back to an older copy. openraft
+//! does not handle that case: it assumes that committed entries match, and would silently skip the
+//! leader's conflicting entries.
 
 use std::io;
 

@@ -129,8 +129,9 @@ impl LogStore {
         let mut db = open::database(directory, &tune)?;
         let acknowledged = Watermark::open(directory)?;
         let state = open::load_state(&db, cache_bytes, seals)?;
-        // Check for lost entries before writing anything, because new writes would advance the
-        // sequence number and hide the loss.
+        // Check for lost writes by comparing RocksDB's sequence number with the last acknowledged
+        // sequence number. This must precede any new write, which would advance the number and hide
+        // the loss.
         open::check_end(&state, db.latest_sequence_number(), acknowledged.value())?;
         if reencrypt::is_due(&db, seals)? {
             reencrypt::reencrypt(&db, seals)?;
@@ -229,8 +230,8 @@ impl LogStore {
     /// Prunes the vote history, keeping the members for which `stays` returns `true`. The change is
     /// persisted with the next vote.
     ///
-    /// The member that holds the current vote is always kept, because the membership that lists it
-    /// may not have arrived yet.
+    /// The member that this member last voted for or followed is always kept. That member may have
+    /// just joined, through a membership change that has not reached this log yet.
     pub(crate) fn retain_vote_history(&self, stays: impl Fn(u64) -> bool) {
         let mut state = self.shared.lock();
         let voted_for = state.vote.map(|vote| vote.leader_id.node_id);
@@ -312,7 +313,8 @@ impl LogStore {
             return Ok(cached);
         }
         let mut entries = self.read_disk(start, end.min(cached_from), max_bytes)?;
-        // If no entries on disk precede the cache, the log starts at the first cached entry.
+        // Find the next index to read. If the disk read returned no entries, the log starts in the
+        // cache, so continue at the first cached entry.
         let next = entries
             .last()
             .map_or(cached_from, |entry| entry.log_id.index + 1);

@@ -48,7 +48,8 @@ fn database_with_memtable(
     minimize_info_log(&mut options);
     tune(&mut options);
     let mut entries = Options::default();
-    // `EntryCache` holds the recent entries, and older entries are rarely read twice.
+    // Disable RocksDB's block cache. `EntryCache` already holds the recent entries, and older
+    // entries are rarely read twice.
     let mut blocks = rocksdb::BlockBasedOptions::default();
     blocks.disable_cache();
     entries.set_block_based_table_factory(&blocks);
@@ -81,7 +82,8 @@ pub(super) fn load_state(db: &DB, cache_bytes: usize, seals: &Seals) -> io::Resu
     let vote = read_meta(db, VOTE)?.map(codec::raft::read_vote);
     let mut vote_history =
         read_meta(db, VOTE_HISTORY)?.map_or_else(BTreeMap::new, codec::raft::read_vote_history);
-    // Add the last vote to the history, because older releases stored only that vote.
+    // Older releases stored only the latest vote and no vote history, so make sure that the history
+    // includes that vote.
     vote_history.extend(vote.map(|vote| (vote.leader_id.node_id, vote.leader_id.term)));
     let mut state = LogStoreState {
         cache: EntryCache::new(cache_bytes),
@@ -222,7 +224,8 @@ mod tests {
             let key = (index as u64).to_be_bytes();
             db.put_cf(family(ENTRIES), key, record).unwrap();
         }
-        // RocksDB flushes memtables and deletes WAL files in the background.
+        // Poll until the WAL shrinks, because RocksDB flushes memtables and deletes WAL files in
+        // the background.
         let started = Instant::now();
         while wal_bytes(directory.path()) > 6 * SMALL as u64 {
             assert!(

@@ -110,8 +110,9 @@ async fn vote_history_survives_later_votes_and_power_failure() {
     assert_eq!(recovered.vote_history(), BTreeMap::from([(8, 4), (9, 5)]));
 }
 
-/// Truncation must lower the watermark. Otherwise the removed entries would look like data loss and
-/// prevent the member from starting.
+/// Truncating the log must also lower the watermark, which is the stored index of the last
+/// acknowledged entry. Otherwise the removed entries would look like data loss and prevent the
+/// member from starting.
 #[tokio::test]
 async fn truncation_survives_power_failure_without_tripping_watermark() {
     let directory = tempfile::tempdir().unwrap();

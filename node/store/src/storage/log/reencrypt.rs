@@ -1,9 +1,11 @@
-//! Encrypts the log in place with the current key, before the log is used.
+//! Encrypts the Raft log in place with the current key, while the log is being opened.
 //!
 //! A partially converted log is valid, because each record identifies its own key or is plaintext.
 //! The log is marked as converted only after all records use the same key and the old files have
-//! been compacted away. A crash before then restarts the conversion. These writes advance RocksDB's
-//! sequence number like any other, so the watermark stays valid.
+//! been compacted away. A crash before then restarts the conversion.
+//!
+//! The conversion advances RocksDB's sequence number like any other write, so the check for lost
+//! writes in `watermark.rs` still passes.
 
 use std::{collections::BTreeSet, io};
 
@@ -39,9 +41,10 @@ pub(super) fn is_due(db: &DB, seals: &Seals) -> io::Result<bool> {
 /// Re-encrypts all entries with the current key and removes their previous versions from the table
 /// files.
 pub(super) fn reencrypt(db: &DB, seals: &Seals) -> io::Result<()> {
-    // Read the key ID first. If the key is rotated meanwhile, later entries use the newer key.
+    // Read the key ID before converting any entry. If the key is rotated during the conversion, the
+    // remaining entries use the newer key, so no entry has a key older than the recorded ID.
     let key = seals.current();
-    // A sequence number of 0 means that the log has never been written to.
+    // Skip the conversion for a new log. RocksDB's sequence number is 0 until the first write.
     if db.latest_sequence_number() > 0 {
         anneal_telemetry::info!(
             path = %db.path().display(),
@@ -177,8 +180,8 @@ mod tests {
             .unwrap();
         drop(log);
         assert!(!contains_plaintext(directory), "{seals:?}");
-        // Reopening fails if the watermark (the last acknowledged write) is ahead of the
-        // re-encrypted log.
+        // Reopen the log to run the startup check for lost writes. The check fails if re-encryption
+        // left the log behind its last acknowledged write.
         let log = LogStore::open_sealed(directory, 1 << 10, seals).unwrap();
         assert_eq!(log.last(), Some(id(ENTRIES_WRITTEN)));
     }

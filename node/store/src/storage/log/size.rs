@@ -8,12 +8,14 @@ use std::collections::VecDeque;
 /// Number of bytes between samples. Precise enough for logs of hundreds of MiB.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
-/// Cumulative size of the appended entries, sampled by log index.
+/// Tracks how many bytes have been appended to the Raft log. Periodic samples of the total give an
+/// estimate of the log's size after any index.
 #[derive(Default)]
 pub(super) struct LogSize {
     /// Total bytes ever appended, including truncated entries.
     total: u64,
-    /// Pairs of an entry index and the value of `total` before that entry.
+    /// Samples of the log's growth, oldest first, as `(entry index, total bytes appended before
+    /// that entry)`.
     samples: VecDeque<(u64, u64)>,
 }
 

@@ -155,8 +155,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.check_uncommitted(index)?;
         self.write_and_wait(|done| WriteRequest::TruncateFrom { index, done })
             .await?;
-        // Update the cache only after the writer has finished, because until then it may still mark
-        // older appends as durable.
+        // Truncate the cache only after the writer thread has truncated the log on disk. Until
+        // then, that thread may still complete earlier appends and mark their indexes as durable in
+        // the cache.
         let mut state = self.shared.lock();
         state.cache.truncate_from(index);
         state.size.truncate_from(index);
@@ -174,8 +175,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut state = self.shared.lock();
         state.cache.purge(upto.index);
         state.size.purge(upto.index);
-        // Compare indexes, not log IDs: a checkpoint can end at an entry with a lower term than an
-        // uncommitted entry in the log.
+        // Keep the log ID with the higher index. Plain `max` would compare terms first, and `upto`
+        // (the end of a checkpoint) can have a lower term than an earlier, uncommitted entry in
+        // this log.
         state.purged = Some(max_by_index(state.purged, upto));
         state.last = Some(max_by_index(state.last, upto));
         Ok(())
@@ -279,7 +281,8 @@ mod tests {
             payload: EntryPayload::Blank,
         });
         log.append(entries, IOFlushed::noop()).await.unwrap();
-        // Saving a vote flushes all earlier writes, so the second vote is a separate write.
+        // Saving the first vote flushes all earlier writes. The second vote is thus alone in the
+        // last WAL record, which the test truncates below.
         log.save_vote(&Vote::new(1, 1)).await.unwrap();
         log.save_vote(&Vote::new(7, 1)).await.unwrap();
         drop(log);

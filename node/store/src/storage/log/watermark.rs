@@ -21,7 +21,8 @@ use std::{
 /// Size of one field: a `u64` followed by its CRC-32C.
 const FIELD_BYTES: usize = 12;
 
-/// Lower bound on the acknowledged writes. A field is 0 if unknown.
+/// The last log write known to have been acknowledged as durable. Later writes may have been
+/// acknowledged too. A field is 0 if unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Acknowledged {
     /// Index of the last acknowledged entry.
@@ -30,7 +31,8 @@ pub(super) struct Acknowledged {
     pub(super) sequence: u64,
 }
 
-/// The `ACKNOWLEDGED` file and its current contents.
+/// The open `ACKNOWLEDGED` file and its current contents. The file records the last acknowledged
+/// log write, so that lost writes are detected at startup.
 pub(super) struct Watermark {
     file: File,
     value: Acknowledged,
@@ -53,8 +55,9 @@ impl Watermark {
         self.value
     }
 
-    /// Durably lowers the index before a truncation, so that the higher value cannot reappear after
-    /// a crash.
+    /// Lowers the last acknowledged index and syncs the file. Must be called before the log is
+    /// truncated: if the old index survived a crash, the truncated entries would look like data
+    /// loss.
     pub(super) fn lower(&mut self, index: u64) -> io::Result<()> {
         self.value.index = index;
         self.write()?;

@@ -95,7 +95,8 @@ impl LogWriter {
         let thread = std::thread::Builder::new()
             .name("log-writer".into())
             .spawn(move || {
-                // The sender is also dropped if the thread panics.
+                // Hold the sender for the thread's lifetime, so that the `alive` channel closes
+                // when the thread exits or panics.
                 let _alive_tx = alive_tx;
                 WriterLoop {
                     db,
@@ -133,7 +134,8 @@ impl Drop for LogWriter {
     fn drop(&mut self) {
         self.queue = None;
         if let Some(thread) = self.thread.take() {
-            // The writer thread has already reported its own panic.
+            // `join` fails only if the writer thread panicked. The panic was already reported, so
+            // ignore the error.
             let _ = thread.join();
         }
     }
@@ -231,9 +233,11 @@ struct WriteGroup {
     batch: WriteBatch,
     writes: usize,
     sync: bool,
-    /// Last index that remains after a truncation, if the group contains a truncation.
+    /// If this batch of writes truncates the log, the index of the last entry that survives the
+    /// truncation.
     truncated_to: Option<u64>,
-    /// Index of the last entry appended by this group.
+    /// Index of the last log entry that this batch of writes appends. `None` if the batch appends
+    /// no entry, or truncates the log after its last append.
     last: Option<u64>,
     completions: Vec<Completion>,
 }
@@ -285,9 +289,9 @@ impl WriteGroup {
                 self.completions.extend(done.map(Completion::Reply));
             }
             WriteRequest::TruncateFrom { index, done } => {
-                // The truncation must be durable. The entries may be replaced by a checkpoint,
-                // which is synced separately, and they must not reappear alongside it after a
-                // crash.
+                // Sync the truncation to disk. A checkpoint may replace the truncated entries, and
+                // checkpoints are synced separately. Without this sync, a crash could leave both
+                // the checkpoint and the old entries.
                 self.sync = true;
                 let last_kept = index.saturating_sub(1);
                 self.truncated_to = Some(

@@ -14,7 +14,7 @@ const DEFAULT_SCOPE: &str = "openid profile";
 /// The source of the access token.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flow {
-    /// The settings contain the token.
+    /// The access token is given directly in the cloud's settings.
     AccessToken,
     /// The client credentials grant.
     ClientCredentials,

@@ -14,8 +14,8 @@ use crate::cloud::transport::expand_home;
 
 const EXTENSIONS: [&str; 3] = ["yaml", "yml", "json"];
 
-/// The kinds of configuration files in ascending order of precedence, each with the variable that
-/// names such a file directly.
+/// The OpenStack configuration files, as `(base name, environment variable that overrides the
+/// path)`. Later files take precedence.
 const FILES: [(&str, Option<&str>); 3] = [
     ("clouds-public", None),
     ("clouds", Some("OS_CLIENT_CONFIG_FILE")),
@@ -53,8 +53,9 @@ impl Environment {
         environment
     }
 
-    /// Returns the secrets of a namespace, on top of this process's environment if the namespace
-    /// inherits that environment.
+    /// Builds the environment for a namespace, with the namespace's secrets as variables. If
+    /// `sandbox` allows it, this process's variables are inherited too, and the secrets take
+    /// precedence.
     pub(crate) fn of(sandbox: &Sandbox) -> Self {
         let Self {
             mut variables,
@@ -64,8 +65,8 @@ impl Environment {
         if !sandbox.inherits_environment() {
             variables.clear();
         } else if sandbox.secrets().contains_key("OS_AUTH_URL") {
-            // The namespace names its own Keystone, which must not receive the engine's password.
-            // Inherit only the variables that locate configuration files.
+            // The namespace's secrets set their own Keystone URL. That server must not receive the
+            // engine's password, so inherit only the variables that locate configuration files.
             variables.retain(|name, _| {
                 name.starts_with("OS_CLIENT_CONFIG_") || name == "OS_CLIENT_SECURE_FILE"
             });
@@ -91,7 +92,9 @@ impl Environment {
         }))
     }
 
-    /// Merges the first readable file of each kind over the files in `OS_CLIENT_CONFIG_PATH`.
+    /// Reads and merges the OpenStack configuration files. The files in `OS_CLIENT_CONFIG_PATH`
+    /// have the lowest precedence. They are overridden by the first readable file for each entry of
+    /// `FILES`, in order.
     pub(super) fn read_files(&self) -> Result<Value, String> {
         if !self.sandbox.inherits_environment() {
             let namespace = self.sandbox.namespace().unwrap_or_default();

@@ -77,12 +77,14 @@ const REFERENCES: [(&str, &str); 4] = [
     ("user_domain_id", "user_domain_name"),
 ];
 
-/// A layer of settings, or the merged layers. Has no `Debug`, because the values include secrets.
+/// Cloud settings, either from a single source such as `clouds.yaml` or merged from all sources.
+/// Does not implement `Debug`, because the values include secrets.
 #[derive(Clone, Default)]
 pub(crate) struct Settings {
     /// The cloud's name in messages.
     pub(crate) label: Option<String>,
-    /// The sandbox of the namespace that logs in.
+    /// The secrets and host access rules of the Anneal namespace on whose behalf the login is
+    /// performed.
     pub(crate) sandbox: Sandbox,
     /// Whether these settings belong to the trustee, the user to whom Keystone users delegate their
     /// roles. If so, all file paths in the settings come from the engine's administrator.
@@ -98,7 +100,8 @@ impl Settings {
         Self::from_pairs(pairs.filter_map(|(key, value)| Some((key.clone(), text(value)?))))
     }
 
-    /// Collects settings under their current names. Empty values count as unset.
+    /// Builds settings from key-value pairs, translating deprecated keys to their current names.
+    /// Empty values count as unset.
     pub(super) fn from_pairs(pairs: impl Iterator<Item = (String, String)>) -> Self {
         let mut values = BTreeMap::new();
         for (key, value) in pairs.filter(|(_, value)| !value.is_empty()) {
@@ -133,7 +136,8 @@ impl Settings {
         }
     }
 
-    /// Returns the setting `TYPE_key`, where `TYPE` is any type name of `service`.
+    /// Returns a per-service setting, such as `block_storage_endpoint_override` for Cinder and the
+    /// key `endpoint_override`. Tries each of the service's catalog type names as the prefix.
     pub(crate) fn of_service(&self, service: Service, key: &str) -> Option<&str> {
         let mut types = service.catalog_types().iter();
         types.find_map(|name| self.get(&format!("{}_{key}", name.replace('-', "_"))))
@@ -175,7 +179,8 @@ impl Settings {
         self
     }
 
-    /// Fills in the values that follow from other settings, after all layers are merged.
+    /// Fills in defaults that depend on other settings, such as the domains of the user and the
+    /// project. Call this after merging the settings from all sources.
     pub(super) fn completed(mut self) -> Self {
         let has_project = self
             .get("project_id")
@@ -186,9 +191,9 @@ impl Settings {
             if self.get(&id).or(self.get(&name)).is_some() {
                 continue;
             }
-            // If a project is set, `domain_id` and `domain_name` give the domain of both the user
-            // and the project. Without a project, they select the token's scope and do not apply
-            // here.
+            // Fall back to `domain_id` or `domain_name` only if a project is set. They then name
+            // the domain of both the user and the project. Without a project, they request a
+            // domain-scoped token instead.
             let shared = |key| self.get(key).filter(|_| has_project);
             let (key, value) = match (shared("domain_id"), shared("domain_name")) {
                 (Some(value), _) => (id, value),

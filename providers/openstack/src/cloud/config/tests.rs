@@ -24,7 +24,8 @@ clouds:
     auth: {user_id: u1, tenant_name: web, password: other}
 ";
 
-/// A directory with configuration files, and the environment of an engine that runs there.
+/// Writes sample OpenStack configuration files to a temporary directory. Returns the directory, and
+/// an `Environment` that uses those files and `variables`.
 fn engine(variables: &[(&str, &str)]) -> (TempDir, Environment) {
     let directory = TempDir::new().expect("a directory");
     let vendor = "public-clouds: {vendor: {auth: {auth_url: 'https://vendor'}, regions: [west]}}";
@@ -47,7 +48,9 @@ fn engine(variables: &[(&str, &str)]) -> (TempDir, Environment) {
     (directory, environment)
 }
 
-/// Resolves `given` on an engine whose trustee, if configured, is the cloud `main`.
+/// Resolves the provider configuration `given` to login settings, with `variables` as the engine's
+/// environment. The cloud entry `main`, if available, supplies the trustee: the user that logs in
+/// with Keystone trusts.
 fn resolved(given: &Value, variables: &[(&str, &str)]) -> Result<Settings, String> {
     let (_directory, environment) = engine(variables);
     let trustee = CloudEntry::load(Some("main"), &environment).ok();

@@ -40,7 +40,7 @@ pub(super) fn parse(source: &str) -> Result<Value, String> {
             Event::Alias(anchor) => (0, anchors.get(&anchor).cloned().unwrap_or_default()),
             _ => continue,
         };
-        // The parser numbers anchors from 1.
+        // An anchor ID of 0 means that the YAML node has no anchor.
         if anchor != 0 {
             anchors.insert(anchor, value.clone());
         }
