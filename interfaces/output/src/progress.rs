@@ -334,7 +334,7 @@ fn is_notable(event: &v1::Event) -> bool {
     match event.kind.as_str() {
         "failed" | "on_hold" | "halted" | "drifted" | "unknown" | "retrying" => true,
         "approval_required" | "approved" => true,
-        // The provider attached a remark to its result.
+        // A successful action is notable only if the provider attached a message to the result.
         "created" | "updated" => super::classify::has_remark(event),
         _ => false,
     }

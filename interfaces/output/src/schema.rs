@@ -25,7 +25,7 @@ pub fn show(schema: &Value) -> String {
         );
         text.push_str(&columns::paragraph(&provenance, 2));
     }
-    // Members of earlier releases do not report the field.
+    // Servers that run an older release omit `stateful`. Print no note in that case.
     if let Some(is_stateful) = schema["stateful"].as_bool() {
         let note = match is_stateful {
             true => "Stateful: deleting or replacing an object needs consent.",

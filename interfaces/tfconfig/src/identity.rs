@@ -54,8 +54,9 @@ impl Identity {
         }
     }
 
-    /// Returns the source tag for a stack in local state. The tag omits the directory's path,
-    /// because local state moves along with the directory.
+    /// Returns the `tf-source=` tag that links a stack in local state to this root module. The tag
+    /// has `.` in place of the directory's path, because local state moves along with the
+    /// directory.
     pub fn local_tag(&self) -> String {
         self.tag(".")
     }

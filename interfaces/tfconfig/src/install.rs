@@ -122,7 +122,8 @@ impl Installer {
         Ok(directory)
     }
 
-    /// Notes a call of a local module, because OpenTofu expects those in the manifest too.
+    /// Records a module with a local source for `modules.json`. Local modules need no installation,
+    /// but OpenTofu expects the file to list them.
     pub fn record_local(&mut self, key: &str, source: &str, directory: &Path) {
         let source = match clean_path(&source.replace('\\', "/")) {
             path if path.starts_with("../") => path,
@@ -216,7 +217,8 @@ impl Installer {
         ))
     }
 
-    /// Returns whether `source` is a directory below the module that calls `key`.
+    /// Returns whether `source` is an existing directory, relative to the parent module of the
+    /// module `key`.
     fn is_local_directory(&self, key: &str, source: &str) -> bool {
         let caller = key
             .rsplit_once('.')

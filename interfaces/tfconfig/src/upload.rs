@@ -55,15 +55,19 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Returns the top directory of the upload, and the root module's path within that directory.
-    /// The top directory is the nearest ancestor of the root module that no relative path of the
-    /// layout leaves.
+    /// Returns the top directory of the upload, and the root module's path relative to that
+    /// directory.
+    ///
+    /// The top directory is the nearest ancestor of the root module that is high enough for all
+    /// relative paths. For example, a module at `../../shared` requires going two levels up.
     pub(crate) fn top(&self) -> (&'a Path, String) {
         let contains_all = |top: &&Path| {
             let paths = self.directories.iter().chain(&self.required);
             let mut relative = paths.filter(|path| path.is_relative());
-            // Count each path's leading `..` instead of checking its destination. A path such as
-            // `../../envs/shared` may leave `top` and then re-enter it.
+            // A relative path must never climb above `top`, even temporarily. Checking the
+            // destination is not enough, because `../../envs/shared` could leave `top` and
+            // re-enter. Compare the number of leading `..` with the depth of the root module
+            // instead.
             let depth = self.root.components().count() - top.components().count();
             let is_parent = |it: &Component<'_>| *it == Component::ParentDir;
             relative

@@ -1,4 +1,5 @@
-//! Decides what an apply does with the objects that an earlier apply has replaced.
+//! Decides whether an apply deletes or forgets each deposed object: an old object that an earlier
+//! apply replaced but has not yet deleted.
 
 use anneal_hcl_plan::{Action, DeposedObject, Plan};
 

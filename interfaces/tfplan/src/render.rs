@@ -30,7 +30,7 @@ pub struct Options {
     pub color: bool,
     /// The plan was made with `-destroy`.
     pub destroy: bool,
-    /// The plan omits unchanged instances.
+    /// Whether the plan is incremental and has skipped some unchanged resource instances.
     pub omits_instances: bool,
 }
 

@@ -20,7 +20,7 @@ use crate::object::ImportedObject;
 #[derive(Debug, Default)]
 pub(crate) struct Configuration {
     pub(crate) is_loaded: bool,
-    /// Whether an environment file may configure the providers.
+    /// Whether the user passed an environment file that may contain provider configuration.
     pub(crate) has_provider_environment: bool,
     pub(crate) providers: BTreeMap<Provider, TracedArguments>,
     /// The outputs of the state.
@@ -88,7 +88,8 @@ fn load_failure(invocation: &Invocation, diagnostics: &Diagnostics) -> String {
     )
 }
 
-/// Sets the block of each object, and returns the arguments of their providers.
+/// Evaluates the `resource` block of each object, and stores the result in `object.block`. Returns
+/// the evaluated arguments of the `provider` blocks that the objects use.
 fn evaluate_blocks(
     config: &Config,
     tracer: &Tracer<'_>,

@@ -58,16 +58,18 @@ impl<'a> Shape<'a> {
 /// Writes the arguments of a resource, a provider or an output.
 pub(crate) struct Writer<'a> {
     targets: &'a Targets<'a>,
-    /// The blocks that may be referenced, or `None` for all blocks. Limiting a resource to its
-    /// recorded dependencies rules out cycles.
+    /// Addresses of the resource blocks that the arguments may reference, or `None` to allow all. A
+    /// resource may reference only the dependencies that the state file records for that resource,
+    /// which prevents dependency cycles in the template.
     allowed: Option<&'a [String]>,
     secrets: &'a mut Secrets,
     /// Returns `true` for the name of an argument that is secret even if nothing marks it
     /// sensitive.
     pub(crate) is_secret_name: fn(&str) -> bool,
-    /// The positions of the referenced objects.
+    /// Indexes of the imported objects that the arguments written so far reference.
     pub(crate) referenced: BTreeSet<usize>,
-    /// The positions of the objects whose current values were written instead of references.
+    /// Indexes of the imported objects whose current values were copied into the template as
+    /// literals, instead of being referenced.
     pub(crate) copied: BTreeSet<usize>,
 }
 
@@ -87,8 +89,9 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Writes the part `name` of a value with the shape `parent`. Secrets get parameters whose names
-    /// start with `prefix`.
+    /// Converts the attribute or nested block `name` to template syntax. `parent` is the schema of
+    /// the enclosing value. Each secret is replaced by a hidden parameter whose name starts with
+    /// `prefix`.
     pub(crate) fn member(
         &mut self,
         (prefix, name): (&str, &str),

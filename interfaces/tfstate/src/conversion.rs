@@ -14,11 +14,12 @@ use crate::template::template;
 
 /// The inputs of a conversion besides the state.
 pub struct ConversionOptions {
-    /// Names the directory that may contain the `.tf` files.
+    /// The directory and options with which to load the Terraform configuration. The directory need
+    /// not contain any `.tf` files.
     pub configuration: Invocation,
-    /// Whether an environment file may configure the providers.
+    /// Whether the user passed an environment file that may contain provider configuration.
     pub has_provider_environment: bool,
-    /// Receives problems with Terraform's settings.
+    /// Called with a warning for each problem in the user's Terraform CLI configuration.
     pub warn: fn(&str),
 }
 

@@ -5,11 +5,13 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::object::ImportedObject;
 
-/// The objects that the properties of a resource use, by their positions.
+/// The other objects that a resource's properties use, as indexes into the list of imported
+/// objects.
 #[derive(Default)]
 pub(crate) struct Uses {
     pub(crate) referenced: BTreeSet<usize>,
-    /// The objects whose current values were written instead of references.
+    /// The objects whose current values were copied into the properties as literals, instead of
+    /// being referenced.
     pub(crate) copied: BTreeSet<usize>,
 }
 

@@ -297,7 +297,8 @@ fn lineage(id: &str) -> String {
     .join("-")
 }
 
-/// Returns an instance with the fields that come from the provider.
+/// Builds an `instances` entry of a state file from the state that the provider returned: the
+/// attributes, identity, schema versions and private data.
 fn stored_instance(name: &str, known: &PortableState) -> Result<Instance, Error> {
     let parse = |text: &str| {
         raw(text.to_owned())

@@ -20,7 +20,8 @@ pub(crate) fn all(objects: &[ImportedObject], configuration: &Configuration) -> 
     notes
 }
 
-/// Describes a property whose expression a template cannot express.
+/// Returns a note that tells the user that `property` was written as a fixed value and will not
+/// follow changes of `sources`. Used when a Terraform expression has no equivalent in a template.
 pub(crate) fn copied<'a>(
     object: &ImportedObject,
     property: &str,

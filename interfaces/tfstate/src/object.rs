@@ -55,8 +55,8 @@ pub(crate) struct ImportedObject {
 pub(crate) enum Source {
     Configuration,
     State(Extent),
-    /// The configuration again, as a last resort. The previews showed a change with both the
-    /// configured value and the value from the state.
+    /// The configured value, as a last resort. Previews showed a change with both the configured
+    /// value and the value from the state file, so the difference is treated as a pending change.
     PendingChange,
 }
 
@@ -210,7 +210,8 @@ pub(crate) async fn existing(
 fn constant(instance: &Instance, schema: Option<&Block>) -> Option<Value> {
     let text = instance.attributes.as_ref()?.get();
     let typed = schema.and_then(|it| json::decode_typed(text, &it.implied_type()).ok());
-    // The state stores an attribute of dynamic type together with its type.
+    // A state file wraps a dynamically typed attribute as `{"value": ..., "type": ...}`. When
+    // decoding without a schema, recognize such wrappers by their shape and unwrap them.
     let unwrap = |_, attribute: &Value| {
         let is_wrapper = attribute.entries().len() == 2 && attribute.get("type").is_some();
         let text = is_wrapper.then(|| json::encode(attribute).ok()).flatten();

@@ -18,7 +18,8 @@ pub(crate) enum Extent {
     Full,
 }
 
-/// Writes a property. Each `path` is the parameter name for a secret at that position.
+/// Converts values from a state file to template properties. The methods take a `path`, which names
+/// the hidden parameter to create if the value is a secret.
 pub(crate) struct Writer<'a> {
     pub(crate) extent: Extent,
     pub(crate) secrets: &'a mut Secrets,

@@ -34,7 +34,8 @@ impl ImportedObject {
             };
             let is_computed = attribute.is_some_and(|it| it.computed);
             let is_wanted = match &self.block {
-                // Omitting an ignored attribute leaves the provider in control of its value.
+                // Leave out a computed attribute that `ignore_changes` lists, so that the provider
+                // keeps choosing its value.
                 Some(block) if is_computed && block.ignores(name) => false,
                 Some(block) => block.arguments.contains_key(name.as_str()),
                 None => is_computed && name != "id",

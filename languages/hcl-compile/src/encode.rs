@@ -11,14 +11,15 @@ use crate::data::{integer, to_plain};
 use crate::operation::{Obstacle, Operation};
 use crate::term::{Kind, Term};
 
-/// The only function that a compiled body calls. Its argument is an expression, encoded as a list
-/// of nodes.
+/// The internal `hcl` function, which embeds an HCL expression in a compiled resource or output.
+/// The argument is the expression, encoded as a list of nodes. The compiler emits no other calls.
 pub(crate) const FUNCTION: Callee = Callee {
     name: "hcl",
     ordered_arguments: &[],
 };
 
-/// The start of every body that this crate writes.
+/// The leading bytes of every resource or output that this crate encodes as JSON. The prefix
+/// identifies the encoded expressions as HCL.
 const PREFIX: &[u8] = br#"{"language":"hcl","#;
 
 /// Returns whether a resource or output body needs the [`HclEvaluator`](crate::HclEvaluator).
@@ -26,13 +27,14 @@ pub fn is_hcl_body(body: &[u8]) -> bool {
     body.starts_with(PREFIX)
 }
 
-/// Inserts the language as the first member of an encoded body.
+/// Inserts `"language":"hcl"` as the first field of `body`, which must be an encoded JSON object.
 pub(crate) fn with_language(body: &[u8]) -> Vec<u8> {
     [PREFIX, &body[1..]].concat()
 }
 
-/// Encodes a whole term as the node list of a single `hcl` call. Unlike plain data, this form
-/// preserves the term's type.
+/// Encodes all of `term`, including its constant parts, as a list of expression nodes. The list is
+/// the argument of the internal `hcl` function. Unlike plain JSON data, this encoding preserves the
+/// value's type.
 pub(crate) fn encode_nodes(
     term: &Term,
     references: &mut BTreeSet<Reference>,

@@ -236,7 +236,8 @@ fn value_error(message: String) -> EvaluateError {
     }
 }
 
-/// Returns a known attribute, and whether the stack masks that attribute.
+/// Looks up the resource attribute that `reference` names. Returns the value and whether the value
+/// is masked as a secret, or `None` if the attribute is not known yet.
 fn read_attribute(
     lookup: &dyn Lookup,
     reference: &AttributeRef,

@@ -19,20 +19,23 @@ use serde_json::{Value as Json, json};
 
 use crate::data::to_plain;
 
-/// The key of a [`LateProvider`], and the name of the stack's parameter for late inputs.
+/// The key under which a provider's hidden configuration stores its [`LateProvider`]. Also the name
+/// of the stack parameter used to evaluate inputs just before a provider call.
 pub const LATE_KEY: &str = "$late";
 
-/// The key in a resource's `$terraform` property that is present if the resource has late inputs.
+/// A key in a resource's `$terraform` property. The key is present if the resource has inputs that
+/// are evaluated just before each provider call, such as write-only arguments.
 pub const LATE_MEMBER: &str = "late";
 
-/// A provisioner references an ephemeral value as an attribute of a pseudo-resource, whose name has
-/// this prefix.
+/// Name prefix of the pseudo-resources that represent ephemeral values. An ephemeral value must not
+/// be stored, so a stored provisioner references an attribute of such a pseudo-resource instead.
 pub(crate) const VALUE_PREFIX: &str = "$late/";
 
 /// The attribute of a `$late/` pseudo-resource that holds the ephemeral value.
 pub(crate) const VALUE_ATTRIBUTE: &str = "value";
 
-/// The names, keys and indexes that lead to a part of a body.
+/// The path to a nested value in a block's arguments: a sequence of attribute names, map keys and
+/// list indexes.
 pub type LatePath = Vec<String>;
 
 /// Lists the parts of a provider configuration that are evaluated just before a provider call.
@@ -47,7 +50,7 @@ pub struct LateProvider {
 }
 
 impl LateProvider {
-    /// Returns `None` if `text` is not a stored description.
+    /// Parses the JSON string that `to_text` produces. Returns `None` if `text` has another format.
     pub fn parse(text: &str) -> Option<Self> {
         let mut json: Json = serde_json::from_str(text).ok()?;
         Some(Self {
@@ -132,7 +135,8 @@ impl ProvisionerInput {
         found
     }
 
-    /// Returns the input's `value`, given the ephemeral value.
+    /// Encodes the ephemeral `value` as the JSON that fills this placeholder. If `is_type` is set,
+    /// encodes the value's type instead.
     pub fn encode(&self, value: &Value) -> Json {
         match self.is_type {
             true => json!({ VALUE_ATTRIBUTE: encode_type(value.ty()) }),

@@ -1,4 +1,5 @@
-//! The facts about an instance that a later plan needs, and that its body does not hold.
+//! Metadata that is stored next to a compiled resource for later plans, such as the resource's
+//! provider address, dependencies and sensitive paths.
 
 use std::collections::BTreeSet;
 
@@ -7,8 +8,10 @@ use anneal_hcl_plan::ProviderInstance;
 use anneal_hcl_value::{Marks, Path, Step, Value};
 use serde_json::{Value as Json, json};
 
-/// Metadata that is stored in a resource's `Fragment`, where a template stores the resource's
-/// source text. Changing a fragment never causes a provider call.
+/// Metadata about a Terraform resource instance, for use by later plans.
+///
+/// The record is stored in the resource's `Fragment`, the field that holds the source text for a
+/// resource of a YAML template. Changing that field never causes a provider call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct InstanceRecord {
     /// The address of the provider instance, as in a state file.
@@ -25,7 +28,8 @@ pub struct InstanceRecord {
 }
 
 impl InstanceRecord {
-    /// Returns `None` if `text` is not the fragment of a Terraform resource.
+    /// Parses the JSON that `to_text` produces. Returns `None` for any other text, such as the
+    /// source of a resource from a YAML template.
     pub fn parse(text: &str) -> Option<Self> {
         let json: Json = serde_json::from_str(text).ok()?;
         let string = |json: &Json| json.as_str().map(str::to_owned);

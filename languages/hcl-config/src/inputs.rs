@@ -120,7 +120,8 @@ fn assignments<'a>(
 }
 
 fn read_file(file: &Source, diagnostics: &mut Diagnostics) -> Vec<(Name, Assignment<'static>)> {
-    // A pipe such as `<(...)` has no extension, and native syntax cannot start with a brace.
+    // Without a known extension, as for the shell's `<(...)`, detect the format from the content. A
+    // leading `{` means JSON, because native HCL syntax cannot start with a brace.
     let is_json = file.name().ends_with(".json")
         || (!file.name().ends_with(".tfvars") && file.text().trim_start().starts_with('{'));
     let (body, mut errors) = if is_json {
@@ -199,7 +200,9 @@ fn parse(
     }
 }
 
-/// Takes the text literally for a primitive or missing type, and as an expression otherwise.
+/// Parses a variable's value that was given as a string, as with `-var`. If the variable has a
+/// primitive type or no declared type, `text` is taken literally. Otherwise, `text` is evaluated as
+/// a constant HCL expression.
 fn parse_text(variable: &Variable, origin: &str, text: &str) -> Result<Value, Diagnostics> {
     let constraint = variable.constraint.as_ref();
     if constraint.is_none_or(|constraint| constraint.ty().is_primitive()) {

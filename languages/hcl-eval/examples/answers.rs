@@ -1,5 +1,5 @@
-//! Answers the cases of `tests/hcl/expressions/compare.py`: each line of input and output is a JSON
-//! string.
+//! Evaluates expressions for `tests/hcl/expressions/compare.py`. Reads an expression from each line
+//! of stdin and writes its result to stdout, both as JSON strings.
 
 #[path = "../tests/it/cases.rs"]
 mod cases;

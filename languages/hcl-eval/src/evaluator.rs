@@ -49,9 +49,11 @@ impl From<Exhausted> for Fatal {
 
 type Evaluation<T = Value> = Result<T, Fatal>;
 
-/// The value of a subexpression whose error the enclosing expression may drop.
+/// The result of a subexpression, with any error held back instead of reported. The enclosing
+/// expression decides whether the error counts: a conditional ignores errors in its untaken arm.
 struct Isolated {
-    /// A placeholder if `error` is set.
+    /// The subexpression's value. If `error` is set, this is only a placeholder that lets
+    /// evaluation continue.
     value: Value,
     error: Option<Box<Diagnostic>>,
 }
@@ -59,11 +61,14 @@ struct Isolated {
 /// The names and functions that an expression may use.
 #[derive(Clone)]
 pub(crate) enum Context {
-    /// The names of the scope, and all functions.
+    /// An ordinary configuration expression, which may use all functions and every name that the
+    /// `Scope` resolves.
     Configuration,
-    /// Only the entries of this map or object, and all functions.
+    /// Inside a rendered template. The only variables are the entries of this map or object. All
+    /// functions are available.
     Template(Value),
-    /// Neither names nor functions.
+    /// A constant expression, such as a variable's default. References and function calls are not
+    /// allowed.
     Constant,
 }
 
@@ -164,7 +169,8 @@ impl<'a> Evaluator<'a> {
         }
     }
 
-    /// Evaluates `expr`, and returns `None` instead of a placeholder.
+    /// Evaluates `expr`. If the evaluation records an error, returns `None` instead of the
+    /// placeholder value that `evaluate` returns.
     fn checked(&mut self, expr: &Expr) -> Evaluation<Option<Value>> {
         let before = self.error_count;
         let value = self.evaluate(expr)?;

@@ -18,11 +18,14 @@ const MAX_COMPARED_SIZE: usize = 8;
 pub struct Memo(Mutex<BTreeMap<usize, Arc<Entry>>>);
 
 pub(crate) struct Entry {
-    /// Keeps the syntax tree alive, because the key is an address within the tree.
+    /// Keeps the cached expression's syntax tree alive. The cache key is the memory address of a
+    /// node in that tree, and must not be reused by another allocation.
     pub(crate) _owner: Expr,
-    /// The free references, or `None` if the subexpression may call an impure function.
+    /// The subexpression's references to names that are defined outside of the subexpression.
+    /// `None` if the subexpression may call an impure function, in which case the result cannot be
+    /// reused.
     pub(crate) references: Option<Arc<[Traversal]>>,
-    /// The value of each reference at the time of `result`.
+    /// The value that each entry of `references` had when `result` was computed.
     pub(crate) inputs: Vec<Value>,
     pub(crate) result: Value,
 }

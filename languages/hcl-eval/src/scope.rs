@@ -6,7 +6,8 @@ use anneal_hcl_value::Value;
 
 use crate::memo::Memo;
 
-/// Resolves the references of an expression, and supplies its effects.
+/// The environment in which an expression is evaluated. Resolves references such as `var.x`, and
+/// gives functions access to files, the time and randomness.
 pub trait Scope {
     /// Resolves the leading names of `traversal`. The evaluator applies the remaining steps.
     ///
@@ -43,7 +44,8 @@ pub trait Scope {
     }
 }
 
-/// The value of the leading names of a reference.
+/// The result of `Scope::resolve`: the value of a prefix of a reference, such as `var.v` in
+/// `var.v.a[0]`.
 #[derive(Clone, Debug)]
 pub struct Resolved {
     pub value: Value,

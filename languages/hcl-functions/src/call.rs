@@ -8,11 +8,12 @@ use crate::host::Host;
 /// A call whose arguments have passed the checks of their [`Param`](crate::Param)s.
 #[derive(Clone, Copy)]
 pub struct Call<'a> {
-    /// The converted arguments. Every fixed parameter has an argument.
+    /// The arguments, converted to the parameter types. The argument count has been checked, so
+    /// indexing by the position of a non-variadic parameter cannot panic.
     pub args: &'a [Value],
     /// The return type for these arguments.
     pub return_type: &'a Type,
-    /// The provider of effects.
+    /// Gives the function access to files, the current time and randomness.
     pub host: &'a dyn Host,
 }
 

@@ -60,7 +60,8 @@ fn whole_number(call: &Call<'_>, index: usize) -> Result<BigInt> {
     number.ok_or_else(|| Error::argument(index, "a whole number is required"))
 }
 
-/// Returns the length of a prefix that is `new_bits` longer than that of `parent`.
+/// Adds `new_bits` to the prefix length of `parent`: a /16 with 8 new bits gives 24. If the result
+/// is out of range, returns an error about the argument at `index`.
 fn extended_length(parent: Network, new_bits: i64, index: usize) -> Result<u32> {
     let length = u32::try_from(new_bits.saturating_add(parent.length.into())).ok();
     length
@@ -119,7 +120,8 @@ fn subnet(call: &Call<'_>) -> Result<Value> {
     if u64::try_from(new_bits).is_ok_and(|new_bits| number.bits() > new_bits) {
         return Err(out_of_range());
     }
-    // OpenTofu accepts negative arguments, and drops the sign of the result.
+    // A negative subnet number makes `bits` negative. OpenTofu then uses the absolute value instead
+    // of failing, so do the same.
     let bits = BigInt::from(parent.first.bits) | (&number << (parent.first.width - length));
     let bits = u128::try_from(bits.magnitude())
         .ok()
@@ -137,7 +139,8 @@ fn subnets(call: &Call<'_>) -> Result<Value> {
         ));
     }
     output::charge_values(call.args.len())?;
-    // OpenTofu allocates no subnet at address zero.
+    // `free` is the next unallocated address. As in OpenTofu, a network that starts at address
+    // zero, such as `0.0.0.0/0`, is treated as having no free addresses.
     let mut free = Some(parent.first.bits).filter(|bits| *bits != 0);
     let mut subnets = Vec::new();
     for index in 1..call.args.len() {

@@ -97,7 +97,9 @@ fn list_or_tuple(ty: &Type, elements: Vec<Value>) -> Result<Value> {
     })
 }
 
-/// Returns the actual type of converted `elements` where the `declared` type has dynamic parts.
+/// Returns the concrete type that all `elements` share after their conversion to `declared`, which
+/// may contain `any`. Returns `declared` if no element has a known type, and an error if the types
+/// differ.
 fn settled(declared: &Type, elements: &[Value]) -> Result<Type> {
     let mut types = elements.iter().map(Value::ty).filter(|ty| !ty.is_dynamic());
     let first = types.next().unwrap_or(declared);

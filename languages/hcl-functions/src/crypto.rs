@@ -18,7 +18,7 @@ use crate::output::{self, string_function};
 
 const DEFAULT_BCRYPT_COST: u32 = 10;
 const MAX_BCRYPT_BYTES: usize = 72;
-/// Steps for each of bcrypt's `2^cost` rounds.
+/// Cost of a single bcrypt round, in steps of the evaluation budget. A hash takes `2^cost` rounds.
 const STEPS_PER_BCRYPT_ROUND: usize = 600;
 
 type Hash = fn(&[u8]) -> String;

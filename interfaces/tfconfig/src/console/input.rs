@@ -41,7 +41,8 @@ impl Input {
         self.text.push('\n');
         let is_complete = match self.open.last() {
             None => continued.is_none(),
-            // A quoted string cannot span lines, so the parser reports an error at once.
+            // A quoted string cannot span lines, so more input cannot close the quote. Treat the
+            // expression as complete, and let the parser report the error.
             Some(Open::Quote) => true,
             Some(_) => false,
         };

@@ -22,7 +22,8 @@ pub(super) struct Limits {
     entries: u64,
 }
 
-/// Public modules take a few megabytes. The margin is for modules that ship programs.
+/// Limits on an unpacked module archive. Public modules need only a few megabytes, but the limits
+/// leave room for modules that bundle executables.
 pub(super) const LIMITS: Limits = Limits {
     bytes: 512 << 20,
     entries: 50_000,
@@ -133,7 +134,9 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Counts an entry, creates its parent directories and returns its path.
+    /// Returns the path to which the archive entry `name` is unpacked, and creates the parent
+    /// directories. Fails if the archive has too many entries, or if `name` escapes the
+    /// destination.
     fn place(&mut self, name: &Path) -> io::Result<PathBuf> {
         self.entries += 1;
         if self.entries > self.limits.entries {

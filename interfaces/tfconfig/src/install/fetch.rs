@@ -20,7 +20,8 @@ use super::{
     source::{ModuleSource, Package, clean_path},
 };
 
-/// Maximum number of sources in a chain of pages that each point to another source.
+/// Maximum number of redirections to follow when an HTTP module source responds with the address of
+/// another source.
 const REDIRECTIONS_MAX: usize = 5;
 
 pub(super) struct Fetcher {
@@ -204,7 +205,8 @@ impl ArchiveUrl {
         if sha256.as_ref().is_some_and(|sum| sum.len() != 64) {
             return Err("only checksums of the form `sha256:DIGEST` are supported".to_owned());
         }
-        // The other parameters keep their encoding, because a signature may cover them.
+        // Remove `archive` and `checksum` from the query without decoding the other parameters.
+        // Re-encoding those could invalidate a signed URL.
         let pairs = url.query().unwrap_or_default().split('&');
         let kept: Vec<&str> = pairs
             .filter(|pair| !pair.starts_with("archive=") && !pair.starts_with("checksum="))

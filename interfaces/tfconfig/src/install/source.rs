@@ -150,7 +150,8 @@ fn registry_package(address: &str) -> Option<Package> {
     })
 }
 
-/// Returns the package, and the directory that a shorthand address names within the package.
+/// Parses a remote module source into the package to download and a subdirectory. The subdirectory
+/// comes from shorthand forms such as `github.com/OWNER/NAME/DIRECTORY`.
 fn remote_package(address: &str) -> Result<(Package, String), String> {
     let forced = address.split_once("::");
     let forced = forced.filter(|(kind, _)| kind.chars().all(|c| c.is_ascii_alphanumeric()));

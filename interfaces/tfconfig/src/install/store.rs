@@ -1,5 +1,5 @@
-//! Changes the directory of installed modules, so that a crash or a concurrent run never leaves a
-//! record for incomplete files.
+//! Updates `.terraform/modules` safely. Even after a crash or a concurrent run, `modules.json`
+//! never lists a module whose files are incomplete.
 
 use std::{
     fs::{self, File},

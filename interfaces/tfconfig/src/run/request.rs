@@ -95,7 +95,7 @@ pub(super) fn prepare(
 /// The variables of a saved plan whose configuration declares ephemeral variables.
 #[derive(Clone, Debug)]
 pub struct StorableVariables {
-    /// Sets the variables that are not ephemeral.
+    /// The values of the non-ephemeral variables, which may be written to the plan file.
     pub source: v1::VariableSource,
     /// The names of the ephemeral variables.
     pub ephemeral: Vec<String>,

@@ -1,4 +1,5 @@
-//! The steps of each task.
+//! Implements the commands that run locally on a configuration directory, such as `init` and
+//! `validate`.
 
 use std::io::Write as _;
 use std::mem;

@@ -22,7 +22,8 @@ const IGNORE_FILE: &str = ".terraformignore";
 const IGNORE_HINT: &str =
     "List the files that the configuration does not need in .terraformignore.";
 
-/// A Terraform plan is a zip archive whose first entry has this name, at this offset.
+/// The signature that identifies a Terraform plan file, and its byte offset. A plan file is a zip
+/// archive whose first entry is named `tfplan`.
 const TERRAFORM_PLAN_ENTRY: (&[u8], usize) = (b"tfplan", 30);
 
 /// The files found so far.
@@ -85,7 +86,8 @@ impl<'a> Selection<'a> {
         let path = self.top.join(directory);
         let failed = |error| unreadable(&path, &error);
         let canonical = path.canonicalize().map_err(failed)?;
-        // A link to a parent directory adds no files.
+        // A symbolic link has led back to a directory that is already being walked. Stop to avoid
+        // an endless loop.
         if levels.iter().any(|level| level.canonical == canonical) {
             return Ok(());
         }
@@ -173,7 +175,8 @@ impl<'a> Selection<'a> {
     }
 }
 
-/// Returns whether a file or directory holds state, variables or a tool's data.
+/// Returns whether `name` should be left out of an upload: a state, plan or variable file, or a
+/// tool's data directory such as `.git`.
 fn is_private(name: &str) -> bool {
     let suffixes = [
         ".tfvars",

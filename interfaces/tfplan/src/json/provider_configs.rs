@@ -15,8 +15,8 @@ use super::writer::Json;
 #[derive(Default)]
 pub(super) struct ProviderConfigs<'a> {
     entries: BTreeMap<String, (&'a ModuleNode, LocalProvider)>,
-    /// Maps the key of each provider that a module mentions to the key of the `provider_config`
-    /// entry that configures the provider.
+    /// Maps each use of a provider in a module to the `provider_config` entry that applies, both by
+    /// key. The two keys differ if the module inherits the configuration from its caller.
     sources: BTreeMap<String, String>,
 }
 

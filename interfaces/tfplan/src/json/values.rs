@@ -37,7 +37,9 @@ pub(super) fn sensitive_mask(json: &mut Json<'_>, value: &Value) {
     mask(json, value, |value| value.marks().sensitive);
 }
 
-/// Writes the structure of a value with a boolean for each leaf. Objects omit false entries.
+/// Writes a mask such as `after_sensitive`: JSON that mirrors the structure of `value`, with `true`
+/// in place of each part that `is_selected` accepts. Object entries that would be `false` are
+/// omitted.
 fn mask(json: &mut Json<'_>, value: &Value, is_selected: fn(&Value) -> bool) {
     if is_selected(value) {
         json.literal(true);

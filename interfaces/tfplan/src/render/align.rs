@@ -5,7 +5,8 @@ use std::hash::{DefaultHasher, Hash, Hasher};
 
 use anneal_hcl_value::{Data, Value};
 
-/// Maximum product of two lengths for which the longest common subsequence is computed.
+/// Maximum value of `before.len() * after.len()` for which the exact longest common subsequence is
+/// computed, which needs a table of that size. Larger inputs use a greedy approximation.
 const MAX_TABLE_CELLS: usize = 1 << 18;
 
 /// The positions of an element before and after the change. At least one is present.
@@ -32,9 +33,12 @@ pub(super) fn fingerprint(value: &Value) -> u64 {
     hasher.finish()
 }
 
-/// Lists all elements in order, with equal elements paired. Between two pairs, removed elements
-/// precede added elements. If `pairs_up` accepts a removed and an added element at the same offset
-/// in such a gap, they become a pair too.
+/// Aligns two sequences for a diff. Returns the old and new index of each element, in display
+/// order.
+///
+/// Equal elements are paired. Between two such pairs, removed elements come before added elements.
+/// A removed and an added element at the same offset in the gap are also paired if `pairs_up`
+/// returns `true` for their indexes.
 pub(super) fn align<T: Eq + Hash>(
     before: &[T],
     after: &[T],
@@ -57,7 +61,8 @@ pub(super) fn align<T: Eq + Hash>(
     pairs
 }
 
-/// Returns the positions of a common subsequence.
+/// Finds a common subsequence of `before` and `after`. Returns `(index in before, index in after)`
+/// for each of its elements.
 fn common<T: Eq + Hash>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
     let prefix = before.iter().zip(after).take_while(|(a, b)| a == b).count();
     let (before, after) = (&before[prefix..], &after[prefix..]);
@@ -124,7 +129,9 @@ fn greedy<T: Eq + Hash>(before: &[T], after: &[T]) -> Vec<(usize, usize)> {
     })
 }
 
-/// Collects matches from the start. At a mismatch, `skips_old` decides which side advances.
+/// Scans both sequences from the start, and returns the index pairs of matching elements. At a
+/// mismatch, skips the element of `before` if `skips_old` returns `true`, and otherwise the element
+/// of `after`.
 fn walk<T: Eq>(
     before: &[T],
     after: &[T],

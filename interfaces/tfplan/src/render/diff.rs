@@ -70,17 +70,18 @@ impl<'a> Diff<'a> {
         self.before == self.after && self.replace_paths.is_empty()
     }
 
-    /// Returns `true` if neither side may be displayed, because at least one is marked.
+    /// Returns `true` if both the old and the new value must be hidden: the schema declares the
+    /// value secret, or either value has a mark such as sensitive.
     pub(super) fn is_masked(&self) -> bool {
         self.secret || self.sides().any(|value| !value.marks().is_empty())
     }
 
-    /// Returns `true` if all sides are lists, sets or tuples.
+    /// Returns `true` if the old and new values, where present, are lists, sets or tuples.
     pub(super) fn is_sequence(&self) -> bool {
         self.sides().all(|value| value.as_slice().is_some())
     }
 
-    /// Returns `true` if all sides are maps or objects.
+    /// Returns `true` if the old and new values, where present, are maps or objects.
     pub(super) fn is_mapping(&self) -> bool {
         self.sides().all(|value| value.as_entries().is_some())
     }

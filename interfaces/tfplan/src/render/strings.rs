@@ -29,8 +29,8 @@ pub(super) fn is_structured(text: &str) -> bool {
     has_lines(text) || decode_json(text).is_some()
 }
 
-/// Prints the change if all sides are strings of JSON, or if all are strings and any has several
-/// lines. Returns `false` otherwise.
+/// Prints a detailed diff of a string: as a JSON diff if the old and new values are both JSON, or
+/// line by line if either has several lines. Returns `false` if neither form applies.
 pub(super) fn structured(printer: &mut Printer, label: &Label, diff: &Diff<'_>) -> bool {
     if !diff.sides().all(|value| value.as_str().is_some()) {
         return false;

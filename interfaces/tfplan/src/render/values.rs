@@ -13,7 +13,7 @@ const MAX_ALIGNED_WIDTH: usize = 60;
 /// Unchanged elements to show on each side of a changed element.
 const CONTEXT_ELEMENTS: usize = 1;
 
-/// The text before and after a value.
+/// The text printed around a value in a diff, such as the prefix `name = `.
 #[derive(Default)]
 pub(super) struct Label {
     pub(super) prefix: String,

@@ -16,11 +16,13 @@ use serde_json::{Value as Json, json};
 use super::{TERRAFORM_VERSION, conflict, lineage, stored_instance};
 use crate::error::Error;
 
-/// OpenTofu reads providers of this registry as providers of its own, but Terraform does not do the
-/// reverse. A state that names this registry therefore works with both.
+/// Terraform's registry host, for provider addresses in exported state files. OpenTofu maps this
+/// host to its own registry, but Terraform has no reverse mapping. A state file that uses this host
+/// therefore works with both tools.
 const TERRAFORM_REGISTRY: &str = "registry.terraform.io";
 
-/// Returns `true` if a member's export describes a Terraform configuration instead of a template.
+/// Returns `true` if the exported stack was created from a Terraform configuration, and `false` if
+/// the stack was created from a template.
 pub fn is_configuration(exported: &[u8]) -> bool {
     exported.starts_with(b"{\"language\":")
 }
@@ -67,7 +69,7 @@ impl ExportedConfiguration {
             })
         });
         match encoded {
-            // A state has no entry for a null output.
+            // Skip null outputs, because Terraform omits them from state files.
             Some(encoded) if encoded.value.is_null() => {}
             Some(encoded) => drop(self.outputs.insert(output.name.clone(), encoded)),
             None => self.unknown_outputs.push(output.name.clone()),

@@ -68,7 +68,8 @@ struct AnchorRange {
     /// Nesting depth of the anchored value; 0 for a scalar.
     height: usize,
     text_bytes: usize,
-    /// Whether the range indexes `TreeBuilder::detached` instead of the tree.
+    /// Whether the anchored nodes were copied out of the tree. If so, the range indexes
+    /// `TreeBuilder::detached` instead of the tree's nodes.
     is_detached: bool,
 }
 

@@ -13,7 +13,7 @@ use super::json::{MAX_FLOW_STYLE_BYTES, read as read_json};
 
 /// Maximum number of top-level keys. A template has fewer than ten.
 const MAX_SECTIONS: usize = 64;
-/// Number of entries for which memory is requested at a time.
+/// Memory is reserved from the budget in batches of this many entries, instead of for each entry.
 const ENTRIES_PER_GRANT: usize = 1024;
 
 /// Splits the top-level map `section` into its entries. The `unrelated` sections are left out of

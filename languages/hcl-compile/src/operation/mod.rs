@@ -1,4 +1,5 @@
-//! The operations of a stored expression, and their translation to syntax for the evaluator.
+//! The operations that make up a compiled expression, such as calls and conditionals. To be
+//! evaluated, an operation is translated back into an HCL syntax tree.
 
 mod codec;
 mod impure;
@@ -19,7 +20,8 @@ pub(crate) use self::impure::FixedEffects;
 /// Maximum nesting of stored `for` expressions, so that a set of levels fits in a `u64`.
 pub(crate) const MAX_LEVELS: usize = 64;
 
-/// Stored expressions have no location.
+/// An empty span for syntax nodes that are rebuilt from compiled expressions, which record no
+/// source locations.
 static NO_SPAN: LazyLock<Span> = LazyLock::new(|| Source::new("", "").span(0..0));
 
 #[derive(Clone, Debug)]
@@ -39,7 +41,8 @@ pub(crate) enum Operation {
     Object,
     Template,
     TemplateJoin,
-    /// The operands are the base, followed by the key of each [`Hop::Index`].
+    /// A chain of attribute accesses, indexes and splats, as in `a.b[i]`. The first operand is the
+    /// accessed value, followed by the key of each [`Hop::Index`].
     Access(Vec<Hop>),
     Call {
         name: Name,
@@ -63,12 +66,13 @@ pub(crate) enum Operation {
     TypeOf,
 }
 
-/// The reason why a value cannot be written to a body.
+/// The reason why a value cannot be stored in a compiled resource or output.
 #[derive(Clone, Debug)]
 pub(crate) enum Obstacle {
     /// The value needs a later plan, for the given reason.
     Deferred(String),
-    /// The value must never be stored. Holds the name of the feature.
+    /// The value is ephemeral or write-only, and so must never be stored. The string describes the
+    /// unsupported usage for the error message.
     Transient(&'static str),
     /// The expression fails, or exceeds a limit.
     Invalid(Box<Diagnostic>),
@@ -165,13 +169,15 @@ fn call(name: Name, args: Vec<Expr>, expand_last: bool) -> ExprKind {
     }))
 }
 
-/// Returns a call whose arguments are the names `0`, `1` and so on.
+/// Builds a call of the function `name` with `count` placeholder arguments. Each placeholder is a
+/// variable named after its position: `0`, `1` and so on.
 pub(crate) fn call_of_positions(name: &str, count: usize, expand_last: bool) -> Expr {
     let arguments = (0..count).map(|position| name_expr(position.to_string()));
     expr(call(name.into(), arguments.collect(), expand_last))
 }
 
-/// Returns the encoded type of a value, which is unknown while the type can still change.
+/// Returns the type of `value` in Terraform's JSON type notation. Returns an unknown value if the
+/// type depends on parts of `value` that are not known yet.
 fn type_of(value: &Value) -> Value {
     let is_settled = value.is_wholly_known() || !value.ty().has_dynamic();
     let encoded = is_settled.then(|| json::decode(&json::encode_type(value.ty()).to_string()).ok());
@@ -195,12 +201,15 @@ fn accessors(hops: &[Hop], keys: &mut dyn Iterator<Item = Expr>) -> Option<Vec<A
     hops.iter().map(accessor).collect()
 }
 
-/// Builds expressions from operations, and serves as the scope in which they are evaluated.
+/// Translates compiled `Operation`s back into HCL expressions for the ordinary evaluator. Also acts
+/// as the `Scope` that supplies the operand values during their evaluation.
 #[derive(Default)]
 pub(crate) struct Machine {
-    /// The values of the operands. The name of each is its position.
+    /// The operand values. A generated expression refers to `values[N]` through a variable named
+    /// `N`.
     values: Vec<Value>,
-    /// The operations that the language has no syntax for. They are called as provider functions.
+    /// Internal operations that HCL has no syntax for. The generated expression invokes them
+    /// through the syntax for provider function calls.
     natives: Vec<Operation>,
 }
 
@@ -216,7 +225,8 @@ impl Machine {
         }
     }
 
-    /// Returns `None` if the operands do not fit the operation, or for an `Attribute`.
+    /// Builds the HCL expression that applies `operation` to `operands`. Returns `None` if the
+    /// operands do not fit the operation, or if the operation is an `Operation::Attribute`.
     pub(crate) fn build(&mut self, operation: &Operation, operands: Vec<Expr>) -> Option<Expr> {
         let mut rest = operands.into_iter();
         let mut next = || rest.next();

@@ -25,7 +25,8 @@ use crate::term::Term;
 
 const TYPE_NAME: &str = "terraform_condition";
 
-/// The suffixes that turn the name of the checked object into the name of an auxiliary resource.
+/// Name suffixes of the generated resources that check conditions. For example,
+/// `aws_vpc.main:precondition` checks the preconditions of `aws_vpc.main`.
 const PRECONDITION: &str = ":precondition";
 const POSTCONDITION: &str = ":postcondition";
 const VALIDATION: &str = ":validation";
@@ -44,7 +45,8 @@ pub fn is_auxiliary(name: &str) -> bool {
     owner(name).is_some()
 }
 
-/// Returns the name of the object that an auxiliary resource checks.
+/// Strips the suffix from the name of a compiler-generated resource: `a.b:precondition` yields
+/// `a.b`. Returns `None` for the name of an ordinary resource.
 pub(super) fn owner(name: &str) -> Option<&str> {
     [PRECONDITION, POSTCONDITION, VALIDATION, BARRIER]
         .into_iter()
@@ -73,7 +75,8 @@ impl<'a> Compiler<'a> {
         Ok(before.into_iter().chain(after).collect())
     }
 
-    /// Adds the auxiliary resources of variable validations and output preconditions.
+    /// Adds generated resources to `resources` that check variable `validation` blocks and output
+    /// preconditions during the apply.
     pub(super) fn module_conditions(
         &mut self,
         instances: &[Instance<'a>],
@@ -129,10 +132,11 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    /// Adds a dependency on `check` to each candidate that may use the checked value.
+    /// Makes each of `candidates` wait for `check` if the candidate may use the value that `check`
+    /// validates.
     ///
-    /// A candidate counts as a possible user if it already depends on every block that the check
-    /// reads. For the same reason, the new edges cannot form a cycle.
+    /// A candidate is assumed to use the value if the candidate already depends on every block that
+    /// `check` reads. Those blocks thus precede the candidate, so the new edge cannot form a cycle.
     fn guard<'i>(
         &self,
         check: &CompiledResource,
@@ -159,7 +163,8 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    /// Returns `{passed, message}` for each condition that the apply has to check.
+    /// Compiles the `conditions` that must be checked during the apply. Each becomes a term that
+    /// evaluates to an object with the attributes `passed` and `message`.
     fn checks(
         &self,
         site: &Site<'a>,
@@ -190,7 +195,8 @@ impl<'a> Compiler<'a> {
         Ok(checks)
     }
 
-    /// Returns whether the plan may have left a condition of the object `label` unchecked.
+    /// Returns whether the plan has a check with an unknown result for an address that ends in
+    /// `label`. If so, a condition of that object may not have been verified yet.
     fn is_undecided(&self, label: &str) -> bool {
         let mut results = self.plan.checks.iter();
         results.any(|it| it.address.ends_with(label) && it.status() == CheckStatus::Unknown)

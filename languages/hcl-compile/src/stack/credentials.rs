@@ -1,11 +1,13 @@
-//! Recognizes the credentials and the late inputs in a provider configuration.
+//! Finds the parts of a provider configuration that need special handling: credentials, and values
+//! that must be evaluated just before each provider call.
 
 use anneal_hcl_value::schema::Block;
 use anneal_hcl_value::{Type, Value};
 
 use crate::late::{LateProvider, step_name};
 
-/// Parts of the names of arguments that hold credentials. Many schemas do not mark these.
+/// A provider argument is assumed to hold credentials if its name contains any of these strings.
+/// Many provider schemas do not mark their credentials as sensitive.
 const CREDENTIAL_WORDS: [&str; 13] = [
     "_key",
     "apikey",
@@ -61,7 +63,8 @@ pub(super) struct LateParts<'a> {
     pub(super) found: &'a mut LateProvider,
     /// The path of the current part, which starts with the argument's name.
     pub(super) path: Vec<String>,
-    /// Whether the argument's value comes from a data source, so that credentials may expire.
+    /// Whether the argument's value comes from a data source. Credentials from a data source may
+    /// expire, so they are evaluated again before provider calls.
     pub(super) reads_data: bool,
 }
 

@@ -27,13 +27,17 @@ pub(super) struct Dependencies<'a> {
     /// The instances of each block that have a definition, sorted by their module instance.
     instances: BTreeMap<ConfigResource, Vec<&'a InstanceAddress>>,
     blocks_by_name: BTreeMap<String, ConfigResource>,
-    /// The name of the barrier for the instances of a block that are below a module instance.
+    /// The names of the barriers created so far, by `(block, module instance)`. A barrier is a
+    /// generated resource that waits for all instances of the block within that module instance.
     barrier_names: BTreeMap<(&'a ConfigResource, ModuleInstance), String>,
     /// The names of the instances that each barrier waits for.
     pub(super) barriers: BTreeMap<String, Vec<String>>,
-    /// The blocks whose edges cannot be computed from their own module instance alone. Such a block
-    /// either uses a barrier, or could need a barrier depending on its number of instances in other
-    /// module instances.
+    /// The blocks whose dependency edges in one module instance are affected by other module
+    /// instances.
+    ///
+    /// If two blocks have too many instances for direct edges, their edges go through a generated
+    /// barrier resource. A block in this set either uses a barrier, or could need a barrier if its
+    /// instance count in other module instances changes.
     pub(super) coupled: BTreeSet<ConfigResource>,
 }
 
@@ -113,8 +117,12 @@ impl<'a> Dependencies<'a> {
         Ok(names.into_iter().collect())
     }
 
-    /// Returns the names of the instances of `needed` below the innermost module instance that
-    /// contains both blocks, or the name of their barrier.
+    /// Returns the names of the resources that `address` must wait for because its block, `own`,
+    /// depends on the block `needed`.
+    ///
+    /// These are the instances of `needed` within the innermost module instance that contains both
+    /// blocks. If that would add too many edges, returns a single barrier resource that waits for
+    /// those instances.
     fn awaited(
         &mut self,
         address: &InstanceAddress,
@@ -136,9 +144,10 @@ impl<'a> Dependencies<'a> {
             self.coupled.insert(own.clone());
             return vec![name.clone()];
         }
-        // The name includes a digest of the awaited instances, so a different set gets a new
-        // barrier. The old barrier is deleted only after its old dependents, which ensures that a
-        // removed instance is still deleted after those dependents.
+        // Include a digest of the awaited instances in the barrier's name, so that removing an
+        // instance creates a new barrier instead of updating the old barrier. The old barrier then
+        // preserves the deletion order: first its dependents, then the barrier, then the removed
+        // instance.
         let mut members = names();
         members.sort_unstable();
         let digest = Sha256::digest(members.join("\n"));
@@ -177,14 +186,16 @@ impl<'a> Dependencies<'a> {
     }
 }
 
-/// Returns the innermost instance around `module` that also contains the block `needed`.
+/// Returns the innermost module instance that contains both `module` and the block `needed`. For
+/// `module.a[0].module.b` and a block in `module.a`, the result is `module.a[0]`.
 pub(super) fn shared_module(module: &ModuleInstance, needed: &ConfigResource) -> ModuleInstance {
     let pairs = module.steps().iter().zip(needed.module.names());
     let shared = pairs.take_while(|(step, name)| step.name == **name);
     shared.map(|(step, _)| step.clone()).collect()
 }
 
-/// Returns whether an entry of `depends_on` in `module` may stand for the block `needed`.
+/// Returns whether `entry`, an item of a `depends_on` list in `module`, may refer to the block
+/// `needed`. A variable or a local is assumed to refer to every block.
 fn names(module: &ModulePath, entry: &Traversal, needed: &ConfigResource) -> bool {
     let is = |kind: Option<&str>, name: Option<&str>| {
         needed.module == *module

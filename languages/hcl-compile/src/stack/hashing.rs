@@ -1,4 +1,5 @@
-//! Digests of values and terms. The digests cover secrets, and are never stored.
+//! Hashes values and partly evaluated expressions (`Term`). The hashed data includes secrets, and
+//! the digests are never stored.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,5 @@
-//! Decides which instances become definitions, and which data sources become constants.
+//! Decides which planned instances are compiled into resources of the stack, and which data sources
+//! are instead replaced by the constant values that the plan read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -13,7 +14,7 @@ use anneal_hcl_value::{Marks, Step, Type, Value};
 use crate::symbolic::not_planned;
 use crate::term::Term;
 
-/// An instance that becomes a definition.
+/// A planned Terraform resource instance that will be compiled into a resource of the stack.
 pub(super) struct Instance<'a> {
     pub(super) address: &'a InstanceAddress,
     pub(super) name: Arc<str>,
@@ -28,7 +29,8 @@ pub(super) struct Instance<'a> {
 
 pub(super) type Terms<'a> = BTreeMap<&'a InstanceAddress, Term>;
 
-/// Returns the instances that become definitions, and the value of every instance.
+/// Selects the planned instances to compile into resources of the stack. Also returns, for every
+/// instance, the `Term` to which references to that instance resolve.
 pub(super) fn collect<'a>(
     context: Context<'a>,
     plan: &'a Plan,
@@ -116,7 +118,8 @@ pub(super) fn with_dependents<'a>(
     live
 }
 
-/// Returns the schema of a block, and the object in which every attribute is unknown.
+/// Returns the schema of the block's resource type, and a placeholder object of that type in which
+/// every attribute is unknown.
 fn schema_and_estimate(
     context: Context<'_>,
     provider: &ProviderInstance,
@@ -139,7 +142,8 @@ fn schema_and_estimate(
     Ok((schema, estimate))
 }
 
-/// Marks the attributes that are sensitive as a whole in the `planned` object.
+/// Returns the object `unknown` with the marks, such as sensitivity, of each top-level attribute of
+/// `planned`. Marks on values nested inside an attribute are not copied.
 fn with_marks_of(unknown: &Value, planned: &Value) -> Value {
     if !planned.contains_marks() {
         return unknown.clone();

@@ -1,8 +1,8 @@
-//! Digests all inputs of an [`Interior`], the part of a child module that nothing outside of that
-//! part depends on.
+//! Computes the digests with which an incremental plan detects unchanged parts of child modules.
 //!
-//! An incremental plan skips an interior whose digest is unchanged. Any new input that affects
-//! arguments or definitions must therefore be added to the digest.
+//! An [`Interior`] is the part of a child module that the rest of the configuration does not depend
+//! on. An incremental plan skips an interior if the digest of its inputs is unchanged. Any new
+//! input that affects arguments or resource definitions must therefore be added to the digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,8 +17,9 @@ use super::hashing::{Digest, Digests, Fields};
 use super::{Compiler, is_auxiliary};
 
 impl Compiler<'_> {
-    /// Returns the digest of each module instance's interior. Omits an interior if its inputs are
-    /// unknown, or if its dependency edges are affected by other interiors.
+    /// For each module instance, hashes the inputs of its `Interior`, the part that an incremental
+    /// plan can skip. An instance gets no digest if those inputs are unknown, or if other interiors
+    /// affect its dependency edges.
     pub(super) fn interior_digests(
         &self,
         resources: &[CompiledResource],
@@ -50,7 +51,8 @@ impl Compiler<'_> {
 struct InteriorHasher<'c, 'a> {
     compiler: &'c Compiler<'a>,
     digests: Digests,
-    /// The digest of a block's instances below a module instance.
+    /// Caches, for each `(block, module instance)`, the digest of the block's instances within that
+    /// module instance and its descendants.
     awaited: BTreeMap<(&'a ConfigResource, ModuleInstance), Digest>,
 }
 
@@ -58,7 +60,8 @@ struct InteriorHasher<'c, 'a> {
 struct HashedModule<'a> {
     node: &'a ModuleNode,
     digest: Digest,
-    /// The blocks outside the interior on which the interior depends directly.
+    /// The direct external dependencies of the module's `Interior`, the part that an incremental
+    /// plan can skip.
     dependencies: BTreeSet<&'a ConfigResource>,
 }
 
@@ -154,8 +157,9 @@ impl<'a> InteriorHasher<'_, 'a> {
         Some(fields.finish())
     }
 
-    /// Hashes the outside instances that the interior's resources may have in `depends_on`. See
-    /// `Dependencies::unreferenced`.
+    /// Adds to the hash `fields` the instances outside of the module's `Interior` that may appear
+    /// in the `depends_on` lists of its resources. `Dependencies::unreferenced` computes those
+    /// lists.
     fn add_awaited(
         &mut self,
         fields: &mut Fields,

@@ -36,10 +36,11 @@ use crate::late::LATE_KEY;
 use crate::operation::Obstacle;
 use crate::symbolic::{Effects, Symbolic};
 
-/// The value of `language` in the head of a stack.
+/// Identifies a stack that was compiled from a Terraform configuration. Stored as `language` in the
+/// stack-wide metadata (`Head`).
 pub const LANGUAGE: &str = "opentofu-1.11";
 
-/// The path of the dependency lock file among the files of the head.
+/// The path under which the dependency lock file is stored with the stack's source files.
 const LOCK_FILE: &str = ".terraform.lock.hcl";
 
 /// The inputs of a compilation besides the configuration and its plan.
@@ -78,9 +79,11 @@ pub struct Compilation {
     pub deferred: BTreeMap<ConfigResource, String>,
     /// The planned outputs that cannot be compiled until more values are known.
     pub deferred_outputs: BTreeSet<String>,
-    /// The digest of each entry of [`Plan::interiors`], including the interiors that the plan
-    /// skipped. If a digest, the plugins and the stored objects are unchanged, then so are the
-    /// interior's arguments and definitions.
+    /// For each module instance in [`Plan::interiors`], a digest of the inputs of the part that an
+    /// incremental plan can skip. Includes the instances that this plan skipped.
+    ///
+    /// If the digest, the plugins and the stored objects are all unchanged, that part of the module
+    /// has the same arguments and compiles to the same resource definitions.
     pub interiors: BTreeMap<ModuleInstance, [u8; 32]>,
 }
 
@@ -141,7 +144,8 @@ fn compile_stack(
     let mut retained = compiler.retained();
     retained.retain(|name| !moved.contains_key(name));
     if !retained.is_empty() {
-        // Keep all existing barriers, because a retained definition may depend on any of them.
+        // A retained resource keeps its old `depends_on` list, which may name any existing barrier
+        // (a generated resource that waits for all instances of a block). Keep all barriers too.
         retained.extend(
             options
                 .declared
@@ -173,7 +177,8 @@ struct Compiler<'a> {
     plan: &'a Plan,
     options: &'a CompileOptions,
     symbolic: Symbolic<'a>,
-    /// The evaluator for the provisioners that use ephemeral values.
+    /// A second evaluator, created on first use, for provisioners that use ephemeral values. Unlike
+    /// the main evaluator, this evaluator compiles such values to placeholders.
     late: OnceCell<Symbolic<'a>>,
     dependencies: Dependencies<'a>,
     providers: ProviderConfigs<'a>,
@@ -267,7 +272,8 @@ impl<'a> Compiler<'a> {
     }
 
     fn retained(&self) -> BTreeSet<String> {
-        // An object whose move is deferred stays at its previous address.
+        // Map the old address of each moved object to its new address. If the block at the new
+        // address is deferred to a later plan, the resource is retained under its old address.
         let changes = self.plan.resources.iter();
         let targets: BTreeMap<_, _> = changes
             .filter_map(|it| Some((it.previous_address.as_ref()?, &it.address)))
@@ -275,8 +281,9 @@ impl<'a> Compiler<'a> {
         let is_retained = |name: &&String| {
             let address =
                 InstanceAddress::from_resource_name(conditions::owner(name).unwrap_or(name));
-            // The check of a variable or output has a name such as `var.x`, which parses as a
-            // resource address although no such resource block exists.
+            // Exclude the generated resources that check a variable or an output. For those,
+            // `address` is parsed from a name such as `var.x`, and does not belong to any resource
+            // block.
             let is_value = |it: &InstanceAddress| {
                 is_auxiliary(name) && matches!(&*it.resource.type_name, "var" | "output")
             };
@@ -292,7 +299,8 @@ impl<'a> Compiler<'a> {
             .collect()
     }
 
-    /// Returns the head and the parameters.
+    /// Returns a compiled stack that has only its stack-wide metadata and parameters, with no
+    /// resources or outputs.
     fn declaration(&mut self) -> Result<Compiled, Diagnostic> {
         Ok(Compiled {
             head: head(self.context, self.options),
@@ -307,7 +315,8 @@ impl<'a> Compiler<'a> {
         })
     }
 
-    /// Returns the root variables, and the hidden parts of the provider configurations.
+    /// Builds the stack's parameters: the values of the root variables, and the hidden parameters
+    /// that hold provider credentials and other non-public provider arguments.
     fn parameters(&mut self) -> Result<ParameterValues, Diagnostic> {
         // Include the providers of the resources to delete. The deletions need current credentials
         // even if no remaining resource uses those providers.
@@ -348,7 +357,8 @@ impl<'a> Compiler<'a> {
     }
 }
 
-/// Converts an obstacle that the caller cannot work around to an error.
+/// Converts the reason why a value cannot be compiled into an error for the user. Used when the
+/// caller can neither defer nor omit the value.
 fn rejection(obstacle: Obstacle) -> Diagnostic {
     match obstacle {
         Obstacle::Deferred(reason) => Diagnostic::error(reason),
@@ -379,7 +389,8 @@ fn sorted(resources: Vec<CompiledResource>) -> Result<Vec<CompiledResource>, Dia
         .collect())
 }
 
-/// Records the language, and everything besides variables that is needed to load the sources again.
+/// Builds the stack-wide metadata: the language, the workspace, the module directories and the
+/// source files. Together with the variables, this is enough to load the configuration again.
 fn head(context: Context<'_>, options: &CompileOptions) -> Head {
     let config = context.config;
     let directories = config

@@ -63,7 +63,8 @@ impl Compiler<'_> {
         Ok((outputs, deferred))
     }
 
-    /// Encodes the whole value as a single call, so that the next plan can restore its type.
+    /// Compiles an output. The whole value is encoded as a call of the internal `hcl` function,
+    /// even if constant, because plain data would lose the type that the next plan needs.
     fn output(&self, output: &Output) -> Result<Encoded, Obstacle> {
         let site = self.symbolic.site(&ModuleInstance::root())?;
         let term = self

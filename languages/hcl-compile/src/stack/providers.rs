@@ -26,20 +26,23 @@ use crate::late::{LATE_KEY, LateProvider};
 use crate::operation::Obstacle;
 use crate::symbolic::{Effects, Symbolic, not_planned};
 
-/// The hidden parameter's name includes this many bytes of the digest of the public arguments.
+/// Number of digest bytes in the name of the hidden parameter that holds a provider's credentials.
+/// The digest covers the provider's public arguments.
 const DIGEST_BYTES: usize = 8;
 
 pub(super) struct ProviderConfigs<'a> {
     context: Context<'a>,
     plan: &'a Plan,
     options: &'a CompileOptions,
-    /// Evaluates without any resource or data source, to find the arguments that are constant.
+    /// An evaluator that is given no resources or data sources. Any provider argument that this
+    /// evaluator can compute is therefore a constant.
     constants: Symbolic<'a>,
     destroy_provisioners: Vec<String>,
     /// Caches the encoded `provider` field of a resource body, by provider instance.
     encoded: BTreeMap<&'a ProviderInstance, String>,
     pub(super) parameters: ParameterValues,
-    /// Whether any provider or resource has late inputs.
+    /// Whether any provider or resource has inputs that must be evaluated just before a provider
+    /// call, such as ephemeral values.
     pub(super) has_late_inputs: bool,
 }
 
@@ -104,7 +107,8 @@ impl<'a> ProviderConfigs<'a> {
         Ok(encoded)
     }
 
-    /// Returns the public and the hidden arguments.
+    /// Splits a provider's arguments into the public arguments, which are stored in each resource,
+    /// and the hidden arguments, such as credentials, which are stored in a hidden stack parameter.
     fn split(&self, provider: &ProviderInstance) -> Result<(Entries, Map<String, Json>), Obstacle> {
         let (mut public, mut hidden) = (Entries::new(), Map::new());
         let address = &provider.config;

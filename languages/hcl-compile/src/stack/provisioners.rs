@@ -92,7 +92,8 @@ pub(super) fn compile<'a>(
     Ok(Some(Term::tuple(steps)))
 }
 
-/// Fails if a `removed` block has provisioners. An object without a definition cannot run them.
+/// Fails if a `removed` block has provisioners. Provisioners are stored in a resource's definition,
+/// and no definition is compiled for a removed resource.
 pub(super) fn reject_in_removed_blocks(config: &Config) -> Result<(), Diagnostic> {
     let removed = config.modules().flat_map(|node| &node.module.removed);
     match removed.flat_map(|block| &block.provisioners).next() {
@@ -167,7 +168,8 @@ fn stored_block(arguments: Arguments, own_name: &str) -> Result<Term, Obstacle> 
     ])))
 }
 
-/// The terms of attributes, by the names of the resource and the attribute.
+/// The resource attributes that an expression reads. Maps `(resource name, attribute name)` to the
+/// `Term` that references the attribute.
 type Leaves = BTreeMap<(String, String), Term>;
 
 /// Returns the attributes that `term` reads, and the marks of all its parts and operands.
@@ -205,7 +207,9 @@ fn input(reference: &Reference, leaves: &Leaves) -> Term {
             ("sensitive", Value::bool(true)),
         ]));
     }
-    // Only `$types`, which records the types of dynamic attributes, can be missing from `leaves`.
+    // `leaves` has every attribute that the expression reads explicitly. A missing key must be the
+    // implicit `$types` attribute, which holds the actual types of dynamically typed attributes, so
+    // create a reference to that attribute.
     let value = leaves.get(&key).cloned().unwrap_or_else(|| {
         let types = AttributeRef {
             resource: key.0.as_str().into(),

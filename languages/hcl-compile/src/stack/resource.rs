@@ -1,4 +1,4 @@
-//! Compiles an instance to a definition.
+//! Compiles a planned Terraform resource instance into an Anneal resource definition.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

@@ -1,7 +1,8 @@
-//! Evaluates the body of a block to the properties of a definition.
+//! Compiles the arguments and nested blocks of an HCL block into resource properties.
 //!
-//! Properties hold only the members that the body sets. Nested blocks are a list, a map by label or
-//! a single object, as in a template. The plan has already checked the body against its schema.
+//! Arguments and blocks that the source does not set are omitted. Nested blocks become a list, a
+//! map keyed by label, or a single object, as in a YAML template. The block was already validated
+//! against its schema during planning.
 
 use std::collections::BTreeMap;
 
@@ -117,7 +118,8 @@ impl<'a> Symbolic<'a> {
         Ok(members)
     }
 
-    /// Returns `None` if `dynamic` blocks generate nothing.
+    /// Evaluates all nested blocks of a single block type, expanding `dynamic` blocks. Returns
+    /// `None` if no block remains after the expansion.
     fn blocks(
         &self,
         site: &Site<'a>,
@@ -157,7 +159,8 @@ impl<'a> Symbolic<'a> {
         }))
     }
 
-    /// Returns the object of a block. A labelled block is wrapped in an object with a single key.
+    /// Evaluates a nested block to an object. If the block has a label, the result is `{ LABEL =
+    /// OBJECT }`.
     fn block(
         &self,
         site: &Site<'a>,

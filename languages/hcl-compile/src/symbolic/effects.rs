@@ -19,14 +19,15 @@ use crate::term::{Term, as_key};
 /// Maximum nesting of templates and iterations, which stops a template that includes itself.
 const MAX_TEMPLATE_NESTING: usize = 32;
 
-/// The inputs of the calls with effects.
+/// The data needed to evaluate, at compile time, the functions that use files, providers, the time
+/// or randomness.
 #[derive(Clone, Default)]
 pub(crate) struct Effects<'a> {
     /// The planned object of each resource, by name.
     pub(crate) planned: BTreeMap<Arc<str>, &'a Value>,
     /// The result of `timestamp`, in seconds since the Unix epoch.
     pub(crate) time: i64,
-    /// The secret from which random values are derived.
+    /// The secret seed from which `uuid` and `bcrypt` derive their random bytes.
     pub(crate) seed: [u8; 32],
 }
 
@@ -64,7 +65,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Performs a call now, with the planned values of its arguments.
+    /// Calls the function `name` at compile time. Resource attributes in the arguments are replaced
+    /// by their planned values.
     pub(super) fn planned_call(
         &self,
         site: &Site<'a>,
@@ -90,8 +92,9 @@ impl<'a> Symbolic<'a> {
         Ok(result.unwrap_or_else(|| deferred(&user)))
     }
 
-    /// Inlines a template, so that the body references only what the template uses. `arguments` are
-    /// the path or the text, and the variables.
+    /// Compiles a call of `templatefile` or `templatestring` by inlining the template. The compiled
+    /// resource then references only the attributes that the template actually uses. `arguments`
+    /// are the template's path or text, and its variables.
     pub(super) fn template(
         &self,
         site: &Site<'a>,
@@ -146,8 +149,8 @@ impl<'a> Symbolic<'a> {
         templates.get(text).cloned()
     }
 
-    /// Evaluates `timestamp`, `uuid` or `bcrypt`. The result is fixed for a submission, so a retry
-    /// or a repair applies the same value.
+    /// Evaluates `timestamp`, `uuid` or `bcrypt`. The time and the random bytes are fixed at
+    /// compile time, so retries and drift repair apply the same value as the first attempt.
     pub(super) fn impure_call(
         &self,
         site: &Site<'a>,
@@ -178,7 +181,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Derives bytes that differ for each instance, call site and iteration.
+    /// Derives pseudorandom bytes for a `uuid` or `bcrypt` call from the compilation's seed. The
+    /// bytes differ for each resource instance, call site and loop iteration.
     fn random_bytes(&self, site: &Site<'a>, call: &Call) -> [u8; 16] {
         let span = &call.name.span;
         let (file, offset) = (span.source().name(), span.range().start);

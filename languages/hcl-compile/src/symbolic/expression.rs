@@ -99,7 +99,8 @@ impl<'a> Symbolic<'a> {
         Ok(term)
     }
 
-    /// Hands the whole expression to the evaluator, if all references are constants.
+    /// Folds `expr` to a constant with the ordinary HCL evaluator. `traversals` are the references
+    /// in `expr`. Returns `None` if any of them is not known at compile time.
     pub(super) fn constant(
         &self,
         site: &Site<'a>,
@@ -125,7 +126,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Follows a traversal until it reaches a constant. Returns the number of steps taken.
+    /// Resolves a reference such as `local.a.b[0]` step by step, and stops as soon as the value is
+    /// a constant. Returns that value, or the final value, and the number of steps consumed.
     fn follow(&self, site: &Site<'a>, traversal: &Traversal) -> Outcome<(Term, usize)> {
         let (mut term, mut consumed) = self.resolve(site, traversal)?;
         while let Some(next) = traversal
@@ -214,7 +216,8 @@ impl<'a> Symbolic<'a> {
     }
 }
 
-/// Returns whether a function uses files or a provider, which a stored body cannot.
+/// Returns whether `function` needs the file system or a provider. Such a call must run at compile
+/// time, because expressions that are evaluated during the apply have access to neither.
 fn needs_host(function: &str) -> bool {
     function.starts_with("provider::")
         || function.starts_with("file")

@@ -13,7 +13,7 @@ use crate::term::{Term, as_key};
 /// A single iteration of a `for` expression: its `if` condition, key and value.
 pub(super) struct Row {
     pub(super) condition: Term,
-    /// Present if the result is an object.
+    /// The key in `{for ... : KEY => VALUE}`. `None` if the `for` expression builds a tuple.
     pub(super) key: Option<Term>,
     pub(super) value: Term,
 }
@@ -27,7 +27,8 @@ impl Row {
         }
     }
 
-    /// Returns the stored `for` expression that yields this row for each element of `collection`.
+    /// Builds a `for` expression over `collection` that is evaluated during the apply. The
+    /// condition, key and value of `self` form the loop body.
     fn over(self, collection: Term, level: usize, group: bool) -> Term {
         let operands = [collection, self.condition, self.value]
             .into_iter()
@@ -51,7 +52,8 @@ fn variable(level: usize, is_key: bool) -> Term {
     Term::leaf(Operation::Variable { level, is_key }, Value::dynamic())
 }
 
-/// Builds the result if all conditions and keys are known.
+/// Builds the tuple or object that a `for` expression yields from its evaluated iterations, `rows`.
+/// Returns `None` if an `if` condition or a key is not known at compile time.
 fn collect_known(rows: &[Row], shape: Shape) -> Option<Term> {
     let mut marks = Marks::NONE;
     let mut elements = Vec::new();

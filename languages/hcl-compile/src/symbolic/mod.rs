@@ -33,9 +33,11 @@ const MAX_INLINE_DEPTH: usize = 32;
 pub(crate) enum Interruption {
     /// A fatal error, which even `try` cannot suppress. Other errors are [`Term::failure`].
     Error(Box<Diagnostic>),
-    /// A named value must be evaluated first.
+    /// The expression uses this variable, local or other symbol, which has not been evaluated yet.
+    /// `Symbolic::run` evaluates the symbol and then retries the expression.
     Needs(Box<(ModuleInstance, Symbol)>),
-    /// The innermost stored `for` expression must be unrolled over the planned elements.
+    /// The body of a `for` expression needs concrete elements, so the loop cannot be left for the
+    /// apply. The innermost such loop must be unrolled, using the planned value of its collection.
     NeedsElements,
 }
 
@@ -52,7 +54,8 @@ pub(crate) type Outcome<T = Term> = Result<T, Interruption>;
 pub(crate) struct Site<'a> {
     module: ModuleInstance,
     node: &'a ModuleNode,
-    /// `count.index` or `each.key`.
+    /// The key of the instance being evaluated, which expressions read as `count.index` or
+    /// `each.key`.
     key: InstanceKey,
     /// The `for_each` argument of the enclosing block.
     for_each: Option<&'a Expr>,
@@ -60,12 +63,14 @@ pub(crate) struct Site<'a> {
     bindings: Vec<(Name, Term)>,
     /// Number of enclosing `for` expressions that are stored instead of unrolled.
     level: usize,
-    /// The positions of the enclosing iterations and template calls, which seed random values.
+    /// The position of each enclosing loop iteration and template call. Hashed into random values,
+    /// so that `uuid()` returns a different result in each iteration.
     position: Vec<usize>,
 }
 
 impl<'a> Site<'a> {
-    /// Returns the site of an instance of a block in this module.
+    /// Returns the evaluation context for the block instance with `key`. `key` and `for_each`
+    /// supply the values of `count.index`, `each.key` and `each.value`.
     pub(crate) fn instance(&self, key: &InstanceKey, for_each: Option<&'a Expr>) -> Self {
         Self {
             key: key.clone(),
@@ -92,13 +97,14 @@ pub(crate) struct Symbolic<'a> {
     /// The value of each resource and data source instance.
     instances: BTreeMap<&'a InstanceAddress, Term>,
     named: RefCell<BTreeMap<(ModuleInstance, Symbol), Term>>,
-    /// Subexpressions that are equal for all instances of a block, by the address of their syntax.
-    /// Without this cache, a splat in a block with `count` would take quadratic time.
+    /// Caches the subexpressions that have the same value for all instances of a block. The key is
+    /// the memory address of the syntax node and the module instance. Without this cache, a splat
+    /// in a block with `count` would take quadratic time.
     shared: RefCell<BTreeMap<(usize, ModuleInstance), Term>>,
     depth: Cell<usize>,
     effects: Effects<'a>,
-    /// Parsed templates by their text. `shared` is keyed by addresses within these syntax trees, so
-    /// the trees must outlive its entries.
+    /// The parsed templates, keyed by their source text. The `shared` cache uses the memory
+    /// addresses of these syntax nodes as keys, so the trees must stay alive as long as that cache.
     templates: RefCell<BTreeMap<String, Expr>>,
     /// Counts the calls that draw random bytes. An expression that makes such a call must not be
     /// cached in `shared`, because each instance needs its own result.
@@ -129,7 +135,8 @@ impl<'a> Symbolic<'a> {
         }
     }
 
-    /// Returns an evaluator for provisioners, whose ephemeral values are supplied when they run.
+    /// Returns a new evaluator for compiling provisioners that use ephemeral values. The evaluator
+    /// emits placeholders for those values, which are filled in when the provisioner runs.
     pub(crate) fn with_late_inputs(&self) -> Self {
         let (instances, effects) = (self.instances.clone(), self.effects.clone());
         Self {

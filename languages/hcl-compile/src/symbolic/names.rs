@@ -14,7 +14,8 @@ use crate::late::{VALUE_ATTRIBUTE, VALUE_PREFIX};
 use crate::operation::{AttributeRef, Obstacle, Operation};
 use crate::term::Term;
 
-/// A value that has a name in a module.
+/// Identifies a value that expressions can reference by name within a module, such as a variable or
+/// a resource.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Symbol {
     Variable(Name),
@@ -34,7 +35,9 @@ fn key_value(key: &InstanceKey) -> Value {
     }
 }
 
-/// Combines the values of the instances into the value of the whole block.
+/// Builds the value of a reference to a whole resource or module block from the values of its
+/// instances: a tuple for `count`, an object for `for_each`, and otherwise the single instance or
+/// null.
 fn collect(repetition: &Repetition, keys: &[InstanceKey], mut values: Vec<Term>) -> Term {
     let names = keys.iter().filter_map(|key| match key {
         InstanceKey::String(key) => Some(key.clone()),
@@ -88,7 +91,9 @@ impl<'a> Symbolic<'a> {
         Ok((term, 1))
     }
 
-    /// Returns the term of an ephemeral resource, variable or output.
+    /// Returns a placeholder for an ephemeral resource, variable or output. In a provisioner, the
+    /// placeholder is filled in at run time. Elsewhere, the placeholder is a value that cannot be
+    /// stored.
     fn ephemeral(&self, site: &Site<'a>, address: &ResourceAddress) -> Term {
         if !self.has_late_inputs {
             return Term::blocked(Obstacle::EPHEMERAL);
@@ -104,7 +109,8 @@ impl<'a> Symbolic<'a> {
         Term::leaf(Operation::Attribute(Arc::new(value)), estimate)
     }
 
-    /// Hides the value of an ephemeral variable or output, unless the value is null.
+    /// Replaces the value of an ephemeral variable or output with a placeholder, so that the value
+    /// is never stored. A value that is known to be null is returned unchanged.
     fn hide(&self, site: &Site<'a>, kind: &str, name: &str, term: Option<Term>) -> Term {
         let address = ResourceAddress::new(ResourceMode::Managed, kind, name);
         let null = term.filter(|term| term.known().is_some_and(Value::is_null));
@@ -163,7 +169,8 @@ impl<'a> Symbolic<'a> {
         )))
     }
 
-    /// Returns `None` if the plan has not expanded the call.
+    /// Returns the instance keys of the `module` block named `call`, or `None` if the plan has not
+    /// determined the block's instances.
     fn call_keys(&self, site: &Site<'a>, call: &str) -> Option<&'a [InstanceKey]> {
         let keys = self
             .plan
@@ -222,7 +229,8 @@ impl<'a> Symbolic<'a> {
         let variable = site.node.module.variables.get(name);
         let variable = variable.ok_or_else(|| not_planned(name))?;
         Ok(match variable.ephemeral {
-            // The plan omits the ephemeral variables of the root module.
+            // Pass no value, because the plan does not record the root module's ephemeral
+            // variables.
             true if site.module.is_root() => self.hide(site, "var", name, None),
             true => self.hide(
                 site,

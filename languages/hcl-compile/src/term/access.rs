@@ -16,7 +16,8 @@ fn count_keys(hops: &[Hop]) -> usize {
 }
 
 impl Term {
-    /// Applies `hops`. `keys` holds the key of each [`Hop::Index`], including those in splats.
+    /// Applies a chain of attribute accesses, indexes and splats (`hops`) to the term. `keys`
+    /// supplies the key of each [`Hop::Index`] in order, including the indexes inside splats.
     pub(crate) fn access(mut self, hops: &[Hop], mut keys: &[Self]) -> Self {
         for hop in hops {
             let hop = std::slice::from_ref(hop);
@@ -49,7 +50,8 @@ impl Term {
         }
     }
 
-    /// Returns the step that a known `key` selects.
+    /// Interprets the `key` in `self[key]` as a map key or a list index, depending on the type of
+    /// `self`. Returns `None` if `key` is unknown or cannot be converted.
     pub(super) fn step_for(&self, key: &Self) -> Option<Step> {
         Some(match self.estimate().ty().is_mapping() {
             true => Step::Key(as_key(key.known()?)?),

@@ -50,8 +50,10 @@ impl Term {
         }
     }
 
-    /// Converts this term, which an operation has selected as its result, to the type and the marks
-    /// of that operation's `estimate`.
+    /// Converts `self` to the type of `estimate`, and adds the marks of `estimate`.
+    ///
+    /// Used when an operation simplifies to an operand, such as an arm of a conditional. `estimate`
+    /// is the operation's result as far as known at compile time.
     pub(super) fn fit(self, estimate: &Value) -> Self {
         match estimate.is_wholly_known() {
             true => estimate.clone().into(),
@@ -80,7 +82,8 @@ impl Term {
         if estimate.ty().is_collection() && parts.iter().any(|part| part.0.is_untyped) {
             return None;
         }
-        // Update the estimate from the parts, whose own estimates may be more precise.
+        // Rebuild `estimate`, the value as far as known at compile time, from the estimates of the
+        // elements. Those may be more precise than the estimate of the whole collection.
         let mut estimates = parts.iter().map(Self::estimate);
         let estimate = estimate.map_children(|_, old| estimates.next().unwrap_or(old).clone());
         let kind = match estimate.as_entries() {

@@ -45,7 +45,8 @@ impl Term {
         resolved.flatten().unwrap_or(result)
     }
 
-    /// Implements `try`, without the arguments that always fail or are never reached.
+    /// Simplifies a call of `try`. Drops the arguments that always fail, and those that follow an
+    /// argument that cannot fail.
     fn first_success(arguments: Vec<Self>) -> Self {
         let mut candidates = Vec::new();
         for argument in arguments.iter().filter(|argument| !argument.is_failure()) {
@@ -70,13 +71,14 @@ impl Term {
         )
     }
 
-    /// Returns a part with the marks of `self`.
+    /// Returns the element or attribute at `step`, marked sensitive if `self` is sensitive.
     fn marked_part(&self, step: &Step) -> Option<Self> {
         Some(self.part(step)?.marked(self.estimate().marks()))
     }
 }
 
-/// Returns the argument, or the part of an argument, that a function returns.
+/// Simplifies a call of a function that only selects a value, such as `element` or `lookup`, to the
+/// selected value. Returns `None` if the selection is not known at compile time.
 fn selected(name: &str, arguments: &[Term]) -> Option<Term> {
     match (name, arguments) {
         ("element", [list, index]) => {
@@ -99,7 +101,9 @@ fn selected(name: &str, arguments: &[Term]) -> Option<Term> {
     }
 }
 
-/// Builds the result of a function from the parts of its arguments.
+/// Simplifies a call of a function that only rearranges elements, such as `merge` or `zipmap`, by
+/// building the result directly from the elements of the arguments. Returns `None` if the call
+/// cannot be simplified.
 fn rearranged(name: &str, arguments: &[Term], estimate: &Value) -> Option<Term> {
     let parts: Vec<Term> = match (name, arguments) {
         ("merge", maps)

@@ -22,25 +22,29 @@ struct Node {
     kind: Kind,
     estimate: Value,
     height: usize,
-    /// Whether the evaluation cannot fail.
+    /// Whether evaluating this term is guaranteed to succeed, whatever the resource attributes turn
+    /// out to be.
     is_total: bool,
-    /// Whether a part has a type that is not known until the apply.
+    /// Whether the type of this value, or of a nested value, is unknown until the apply.
     is_untyped: bool,
 }
 
 pub(crate) enum Kind {
-    /// A constant, whose value is the term's estimate.
+    /// A value that is fully known at compile time. `Term::estimate` returns the value.
     Known,
-    /// The object of a resource, by name. Its attributes become terms on demand.
+    /// A reference to the whole resource with this name. A term for an attribute is created only
+    /// when the attribute is accessed.
     Resource(Arc<str>),
-    /// A tuple or a list. The parts do not inherit the marks of the estimate.
+    /// A tuple or a list, with a term for each element. Marks on the whole value, such as
+    /// sensitivity, are not copied to the elements.
     Sequence(Vec<Term>),
     /// An object or a map.
     Mapping(BTreeMap<Name, Term>),
     /// An operation to perform during the apply.
     Pending(Operation, Vec<Term>),
-    /// A value that cannot be stored, such as an ephemeral value. Compilation is affected only if
-    /// the value ends up in a body.
+    /// A value that cannot be stored, such as an ephemeral value. Intermediate results may hold
+    /// such a value. Compilation is affected only if the value is part of a compiled resource or
+    /// output.
     Blocked(Obstacle),
 }
 
@@ -88,7 +92,9 @@ impl Term {
         }))
     }
 
-    /// Creates a term with parts, or a constant if the estimate is already complete.
+    /// Creates a term for a collection or object. `estimate` is its value as far as known at
+    /// compile time. Returns a constant if `estimate` is wholly known, and a failure if `estimate`
+    /// exceeds the value limits.
     fn composite(kind: Kind, estimate: Value) -> Self {
         match estimate.check_limits() {
             Err(error) => Self::failure(error.to_string()),
@@ -97,7 +103,8 @@ impl Term {
         }
     }
 
-    /// `estimate` is an object whose attributes are unknown.
+    /// Creates a reference to the whole resource `name`. `estimate` is an object of the resource's
+    /// type in which the attributes are unknown.
     pub(crate) fn resource(name: Arc<str>, estimate: Value) -> Self {
         Self::composite(Kind::Resource(name), estimate)
     }
@@ -114,7 +121,8 @@ impl Term {
         Self::new(Kind::Blocked(obstacle), Value::dynamic().with_marks(marks))
     }
 
-    /// Returns the term of an object that the plan defers or does not target.
+    /// Returns a placeholder for an object that the plan does not cover, because the object is
+    /// deferred or excluded by `-target`. A block that needs the value is deferred to a later plan.
     pub(crate) fn unplanned(address: &dyn std::fmt::Display) -> Self {
         Self::blocked(Obstacle::Deferred(format!("`{address}` is not planned")))
     }
@@ -157,7 +165,8 @@ impl Term {
         }
     }
 
-    /// Stores an operation without trying to evaluate it.
+    /// Creates a term that leaves `operation` to be evaluated during the apply, without attempting
+    /// constant folding.
     pub(crate) fn deferred(operation: Operation, operands: Vec<Self>) -> Self {
         Self::new(Kind::Pending(operation, operands), Value::dynamic())
     }
@@ -174,7 +183,8 @@ impl Term {
         self.0.height
     }
 
-    /// Returns a number that no other live term has.
+    /// Returns the term's memory address, which clones share. The address is unique only until the
+    /// term is dropped.
     pub(crate) fn identity(&self) -> usize {
         Rc::as_ptr(&self.0).addr()
     }
@@ -183,7 +193,8 @@ impl Term {
         matches!(self.kind(), Kind::Known).then(|| self.estimate())
     }
 
-    /// Returns the estimate, or the message of a failure.
+    /// Returns the term's value as far as known at compile time, or the error message if the term
+    /// always fails.
     pub(crate) fn outcome(&self) -> Result<Value, String> {
         match self.kind() {
             Kind::Pending(Operation::Failure(message), _) => Err(message.clone()),
@@ -195,14 +206,16 @@ impl Term {
         matches!(self.kind(), Kind::Pending(Operation::Failure(_), _))
     }
 
-    /// Returns whether the term is a collection, tuple or object whose parts are terms.
+    /// Returns whether the term is a collection, tuple or object whose elements can be accessed
+    /// individually at compile time. Returns `false` for an operation that is left for the apply.
     pub(crate) fn has_parts(&self) -> bool {
         let value = self.estimate();
         !matches!(self.kind(), Kind::Pending(..))
             && (value.as_slice().is_some() || value.as_entries().is_some())
     }
 
-    /// Returns a part, without the marks of `self`.
+    /// Returns the element or attribute at `step`. The result does not inherit the marks of `self`,
+    /// such as sensitivity.
     pub(crate) fn part(&self, step: &Step) -> Option<Self> {
         match (self.kind(), step) {
             (Kind::Known, Step::Index(index)) => {
@@ -256,8 +269,8 @@ impl Term {
         Self::new(kind, estimate)
     }
 
-    /// Returns whether the term is neither a constant nor a failure. Only such a result of
-    /// [`Self::apply`] can be simplified further.
+    /// Returns whether the term's outcome is still undetermined: neither a constant nor a certain
+    /// error. A result of [`Self::apply`] can be simplified further only in this case.
     fn is_open(&self) -> bool {
         self.known().is_none() && !self.is_failure()
     }

@@ -22,7 +22,8 @@ pub use self::origin::{Origin, Traced};
 use crate::symbolic::{Effects, Site, Symbolic};
 use crate::term::Term;
 
-/// Maximum `count` of a module that has no objects. Such modules only compute names and tags.
+/// Maximum `count` to expand for a `module` block that has no objects in the state file. Such
+/// modules only compute values like names and tags.
 const MAX_MODULE_COUNT: usize = 10_000;
 
 /// The arguments and nested blocks that a block sets, each with its value or the reason why the
@@ -32,9 +33,11 @@ pub type TracedArguments = BTreeMap<Name, Result<Traced, String>>;
 /// A resource or data source instance of a state.
 #[derive(Clone, Debug)]
 pub struct ExistingObject {
-    /// The attributes, of which the sensitive ones are marked as a whole.
+    /// The object's attributes. An attribute that contains any secret is marked sensitive as a
+    /// whole.
     pub value: Value,
-    /// The name by which an [`Origin`] refers to the object. An object without a name is a constant.
+    /// The name by which an [`Origin`] refers to the object. If `None`, the object cannot be
+    /// referenced, and its attributes are treated as constants.
     pub name: Option<Arc<str>>,
 }
 
@@ -42,7 +45,7 @@ pub struct ExistingObject {
 pub struct Tracer<'a> {
     context: Context<'a>,
     symbolic: Symbolic<'a>,
-    /// The attributes of each named object.
+    /// The attribute values of each object that can be referenced, keyed by `ExistingObject::name`.
     objects: BTreeMap<Arc<str>, &'a Value>,
 }
 
@@ -96,7 +99,8 @@ impl<'a> Tracer<'a> {
         }
     }
 
-    /// Returns `None` if the configuration has no block for `address`.
+    /// Evaluates the arguments of the resource instance at `address`, and records where each value
+    /// comes from. Returns `None` if the configuration does not declare the resource.
     pub fn resource(&self, address: &InstanceAddress, schema: &Block) -> Option<TracedArguments> {
         let block = self.context.config.resource(&address.config_resource())?;
         let site = self.symbolic.site(&address.module).ok()?;
@@ -151,7 +155,8 @@ impl<'a> Tracer<'a> {
         names.map(|name| (name, unavailable())).collect()
     }
 
-    /// Returns `None` if `count`, `for_each` or `enabled` is unavailable.
+    /// Computes the instance keys of a `module` block from its `count`, `for_each` or `enabled`
+    /// argument. Returns `None` if that argument cannot be evaluated.
     fn call_keys(&self, module: &ModuleInstance, call: &ModuleCall) -> Option<Vec<InstanceKey>> {
         let (site, expr) = (self.symbolic.site(module).ok()?, call.repetition.expr()?);
         let term = self.symbolic.run(|| self.symbolic.evaluate(&site, expr));
@@ -211,9 +216,11 @@ fn member_names(body: &Body) -> impl Iterator<Item = Name> {
 struct Expansion<'a> {
     context: Context<'a>,
     plan: Plan,
-    /// The keys of the module instances that contain objects.
+    /// The instance keys of each `module` block, as found in the addresses of the existing objects.
+    /// Keyed by the calling module instance and the block's name.
     recorded: BTreeMap<(ModuleInstance, Name), BTreeSet<InstanceKey>>,
-    /// The calls whose keys must be evaluated.
+    /// The `module` blocks whose instance keys still have to be evaluated, each with the module
+    /// instance that contains the block.
     open: Vec<(ModuleInstance, &'a ModuleCall)>,
 }
 

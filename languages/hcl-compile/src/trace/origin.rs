@@ -1,4 +1,5 @@
-//! Derives the origin of a value from the operations of its term.
+//! Analyzes a partly evaluated expression (`Term`) to determine where its value comes from:
+//! constants, attributes of other objects, or a combination.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -21,17 +22,19 @@ pub struct Traced {
     pub origin: Origin,
 }
 
-/// How a value depends on the named objects.
+/// Where a value comes from: a constant, an attribute of an object in the Terraform state, or a
+/// combination of those.
 #[derive(Clone, Debug)]
 pub enum Origin {
     Constant,
-    /// The part of an object at a path, which starts with an attribute.
+    /// A direct reference to a value in another object. Holds the object's name, and the path to
+    /// the value, starting with an attribute name.
     Reference(Arc<str>, Vec<Step>),
     /// A string that is the concatenation of constants and references. Each piece has its own marks.
     Text(Vec<Traced>),
     /// A tuple or an object, with its parts in iteration order.
     Parts(Vec<Traced>),
-    /// Any other function of these objects.
+    /// A value that is computed from the named objects in a way that no other variant describes.
     Computed(BTreeSet<Arc<str>>),
 }
 
@@ -48,7 +51,8 @@ impl Traced {
         }
     }
 
-    /// Returns `None` if a piece is not a primitive constant, a reference or a concatenation.
+    /// Concatenates `parts` into a string that records the origin of each piece. Returns `None`
+    /// unless every part is a primitive constant, a reference or another concatenation.
     fn text(parts: Vec<Self>) -> Option<Self> {
         let (mut text, mut pieces) = (String::new(), Vec::new());
         for part in parts {
@@ -73,8 +77,9 @@ impl Traced {
         self
     }
 
-    /// Returns the parts of a collection, tuple or object with their steps. Returns `None` for a
-    /// primitive value, and for a reference, whose shape may change.
+    /// Splits a collection, tuple or object into its elements, each with its index or key. Returns
+    /// `None` for a primitive value. Also returns `None` for a reference, because the referenced
+    /// value may later have different elements.
     pub fn parts(&self) -> Option<Vec<(Step, Self)>> {
         let has_parts = self.value.as_slice().is_some() || self.value.as_entries().is_some();
         let steps = self.value.steps().enumerate().map(|(at, (step, value))| {
@@ -158,8 +163,9 @@ impl Tracer<'_> {
         };
         Ok(match self.explain(term).filter(agrees) {
             Some(precise) if matches!(precise.origin, Origin::Parts(_)) => {
-                // The evaluator marks a whole set if any element is marked. If the parts carry
-                // their own marks, keep those instead of marking the whole value.
+                // The evaluator marks a whole set as sensitive if any element is sensitive. Prefer
+                // the more precise marks of the traced elements, and mark the whole value only if
+                // they have none.
                 let is_explained = precise.value.contains_marks();
                 precise.marked(if is_explained { Marks::NONE } else { marks })
             }
@@ -237,7 +243,8 @@ fn reason(obstacle: Obstacle) -> String {
     }
 }
 
-/// Follows the functions that select, filter or concatenate their arguments.
+/// Derives the origin of a function's result from the origins of its arguments. Supports functions
+/// that select, filter or concatenate their arguments, and returns `None` for others.
 fn call(name: &str, arguments: &[Traced]) -> Option<Traced> {
     let literal = |text: &str| Traced::constant(Value::string(text));
     match (name, arguments) {
@@ -275,8 +282,9 @@ fn call(name: &str, arguments: &[Traced]) -> Option<Traced> {
             let values = values.iter().cloned().chain([literal("")]);
             Traced::text(texts.zip(values).flat_map(<[_; 2]>::from).collect())
         }
-        // Express the JSON as a concatenation, in which referenced values are not escaped. That is
-        // safe for identifiers. Give up on secrets, because a future password may need escaping.
+        // Rewrite the call as a concatenation of JSON fragments and references. The referenced
+        // values are then inserted without JSON escaping, which is safe for identifiers. Skip the
+        // rewrite if a secret is referenced, because a future password may need escaping.
         ("jsonencode", [only]) => {
             let mut pieces = Vec::new();
             json_pieces(only, &mut pieces)?;

@@ -1,4 +1,5 @@
-//! Evaluating a body with the planned values gives the values that the planner computes.
+//! Checks that the compiler agrees with the planner: evaluating a compiled resource with the
+//! planned attributes of its dependencies must reproduce the values in the plan.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,8 @@ use serde_json::Value as Json;
 use crate::harness::Setup;
 use crate::{compile_plan, options};
 
-/// Serves the planned attributes, but only those that the definition declares as references.
+/// A `Lookup` that returns attribute values from the plan. Only the attributes in `references` are
+/// available, so a reference that the compiler failed to declare cannot be resolved.
 struct Planned<'a> {
     objects: &'a BTreeMap<String, Value>,
     references: &'a [Reference],
@@ -98,7 +100,8 @@ fn actual_leaves(value: &Json, unknown: &[String], sensitive: &[String]) -> Leav
     leaves
 }
 
-/// Requires equality, except that a body may resolve parts of a value that the plan leaves unknown.
+/// Returns whether the compiled values (`actual`) equal the planned values (`expected`). Values
+/// that the plan leaves unknown are not compared, but must still be masked if the plan masks them.
 fn agrees(actual: &Leaves, expected: &Leaves) -> bool {
     let unknown = expected.iter().filter(|(_, (value, _))| value.is_none());
     let unknown: Vec<_> = unknown.map(|(pointer, _)| pointer).collect();
@@ -113,7 +116,8 @@ fn agrees(actual: &Leaves, expected: &Leaves) -> bool {
     settled(actual) == settled(expected) && actual.iter().all(stays_masked)
 }
 
-/// Returns a line for each instance or output on which the plan and the bodies differ.
+/// Compiles `plan`, evaluates the compiled resources and outputs, and compares the results with the
+/// planned values. Returns a line for each mismatch.
 fn differences(setup: &Setup, plan: &Plan) -> Vec<String> {
     let compiled = compile_plan(setup, plan, &options()).compiled;
     let read = plan

@@ -1,4 +1,5 @@
-//! Conditions that depend on resources become auxiliary resources.
+//! Tests that a condition that depends on resource attributes is compiled into a separate resource,
+//! which checks the condition during the apply.
 
 use anneal_hcl_compile::is_auxiliary;
 use anneal_hcl_config::address::InstanceAddress;

@@ -9,7 +9,8 @@ use serde_json::{Value as Json, json};
 use crate::harness::Setup;
 use crate::{compile_plan, compiled, definition, options, properties, rejection};
 
-/// Returns the public and the hidden configuration of a resource's provider.
+/// Returns the two parts of the provider configuration of the resource `name`: the public arguments
+/// stored in the resource, and the secret arguments stored in a hidden parameter.
 fn parts(compiled: &Compiled, name: &str) -> (Json, Json) {
     let config = ProviderConfig::of(&definition(compiled, name).body)
         .unwrap()

@@ -29,10 +29,12 @@ impl fmt::Display for AddressError {
 
 impl std::error::Error for AddressError {}
 
-/// A name and the key that follows the name. Keys are expressions in `import` blocks.
+/// A dot-separated part of an address: a name with an optional instance key, such as `web[0]`. The
+/// key type is generic, because keys in `import` blocks are expressions.
 pub(crate) type Segment<K> = (Name, Option<K>);
 
-/// The module calls of an address, and its resource with the instance key.
+/// A parsed address: the leading `module.NAME[KEY]` segments, then the resource and its instance
+/// key, if the address has them.
 pub(crate) type Parts<K> = (Vec<Segment<K>>, Option<(ResourceAddress, Option<K>)>);
 
 /// Sets the key of the last segment.

@@ -13,7 +13,8 @@ use crate::module::{Module, ModuleCall, Resource};
 /// A root module and the modules that it calls, directly or indirectly.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// Contains the root module, the parent of each module, and a module for each call.
+    /// All modules, by path. The tree is complete: the root module, every module's parent and the
+    /// target of every `module` block are present.
     pub(crate) modules: BTreeMap<ModulePath, ModuleNode>,
 }
 

@@ -13,8 +13,8 @@ use crate::version::VersionConstraints;
 #[derive(Clone, Debug)]
 pub struct ResolvedProvider<'a> {
     pub address: ProviderConfigAddress,
-    /// The `provider` block, in the module of `address`. `None` for an empty
-    /// configuration that the root module implies.
+    /// The `provider` block that defines the configuration at `address`. `None` if no block exists
+    /// and the root module's implicit empty configuration applies.
     pub block: Option<&'a ProviderConfig>,
     /// Set if a module call passes a provider instance, as in `providers = { aws =
     /// aws.by_region[each.key] }`. Holds the key expression and the path of the called module. The

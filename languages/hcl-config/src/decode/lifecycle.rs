@@ -14,7 +14,7 @@ const ARGUMENTS: [&str; 5] = [
     "replace_triggered_by",
 ];
 
-/// The root names of references that are not resources.
+/// A reference that starts with any of these names, such as `var.x`, does not refer to a resource.
 const OTHER_ROOTS: [&str; 9] = [
     "var",
     "local",

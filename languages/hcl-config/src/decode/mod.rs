@@ -24,7 +24,8 @@ pub use files::select_files;
 use crate::address::ResourceMode;
 use crate::module::Module;
 
-/// The top-level block types, with their numbers of labels.
+/// Each top-level block type, and the number of labels that the type takes. For example, `resource
+/// "TYPE" "NAME"` has two.
 const TOP_LEVEL: [(&str, usize); 13] = [
     ("terraform", 0),
     ("provider", 1),

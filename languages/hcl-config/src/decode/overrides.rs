@@ -10,7 +10,8 @@ use super::Decoder;
 const CONDITIONS: [&str; 3] = ["validation", "precondition", "postcondition"];
 
 impl Decoder {
-    /// Merges every type of block except `terraform` and `locals`, which merge by argument.
+    /// Merges the blocks of override files into the matching blocks in `primary`. Skips `terraform`
+    /// and `locals` blocks, which are merged separately, argument by argument.
     pub(super) fn apply_overrides(&mut self, primary: &mut Vec<Block>, overrides: &[Block]) {
         if overrides.is_empty() {
             return;
@@ -29,7 +30,8 @@ impl Decoder {
             let identity = identity(block);
             match positions.get(&identity) {
                 Some(&position) => primary[position].body = self.merge(&primary[position], block),
-                // The default configuration of a provider exists even without a block.
+                // An override normally needs an existing block. A `provider` block without an alias
+                // is exempt, because a provider's default configuration always exists implicitly.
                 None if kind == "provider" && alias(block).is_none() => {
                     positions.insert(identity, primary.len());
                     primary.push(block.clone());

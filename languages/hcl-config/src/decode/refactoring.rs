@@ -166,7 +166,8 @@ impl Decoder {
     }
 }
 
-/// Returns a comparable form of the target, if its keys are constants.
+/// Converts the target of an `import` block to a string that is equal for equal targets. Returns
+/// `None` if an instance key is not a constant.
 fn constant_address(target: &ImportTarget) -> Option<String> {
     let keys = target
         .module

@@ -39,7 +39,9 @@ pub(super) fn segments(expr: &Expr) -> Option<Vec<Segment<Expr>>> {
 }
 
 impl Decoder {
-    /// Converts a quoted reference or keyword, as Terraform 0.11 required, to a traversal.
+    /// Accepts the Terraform 0.11 syntax that quotes references and keywords, as in `depends_on =
+    /// ["aws_vpc.main"]`. Returns the unquoted expression and emits a deprecation warning. Other
+    /// expressions are returned unchanged.
     fn unquoted(&mut self, expr: &Expr) -> Expr {
         let text = expr.as_str().filter(|_| !expr.is_json());
         let text = text.filter(|_| expr.span().text().starts_with('"'));
@@ -98,7 +100,8 @@ impl Decoder {
         elements.filter_map(decode).collect()
     }
 
-    /// Returns the value of the keyword that an optional argument is set to.
+    /// Reads the optional argument `name`, which must be set to a keyword in `choices`, as in `when
+    /// = destroy`. Returns the value that `choices` pairs with the keyword.
     pub(super) fn keyword<T: Copy>(
         &mut self,
         content: &Content,

@@ -56,7 +56,8 @@ pub fn load(
     };
     let loaded = builder.load(sources, host, workspace);
     let is_valid = !has_errors(&builder.diagnostics);
-    // A module that is called several times would repeat its diagnostics.
+    // Remove duplicate diagnostics. A module that is called several times reports the same problems
+    // for each call.
     let mut seen = BTreeSet::new();
     diagnostics.extend(builder.diagnostics.into_iter().filter(|diagnostic| {
         let span = diagnostic.span.as_ref();

@@ -15,7 +15,8 @@ use crate::config::ModuleNode;
 use crate::inputs::InputValues;
 use crate::module::Variable;
 
-/// A variable or a local of the module at a level of [`StaticValues::modules`].
+/// Identifies a variable or a local. `level` is the index of the declaring module in
+/// [`StaticValues::modules`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Symbol {
     level: usize,
@@ -136,7 +137,9 @@ impl<'a> StaticValues<'a> {
         variables.get(&symbol.name).filter(|_| !symbol.is_local)
     }
 
-    /// Returns the expression of a local or of a module argument, and the level of its scope.
+    /// Returns the expression that defines `symbol`, and the index in `modules` of the module in
+    /// which to evaluate the expression. A variable is defined by an argument in the calling
+    /// module.
     fn definition(&self, symbol: &Symbol) -> Option<(usize, Expr)> {
         let node = &self.modules[symbol.level];
         if symbol.is_local {
@@ -191,7 +194,7 @@ fn symbols(level: usize, expr: &Expr) -> impl Iterator<Item = Symbol> {
 struct StaticScope<'a> {
     values: &'a StaticValues<'a>,
     level: usize,
-    /// A phrase that names the argument that needs the value.
+    /// Describes the argument that is being evaluated, for error messages.
     usage: &'a str,
 }
 

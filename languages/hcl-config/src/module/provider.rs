@@ -21,7 +21,8 @@ pub struct ProviderConfig {
     pub local: LocalProvider,
     /// The deprecated `version` argument.
     pub version: VersionConstraints,
-    /// Refers only to variables and locals. Requires an alias.
+    /// The `for_each` argument. Allowed only in a block with an `alias`, and may refer only to
+    /// variables and locals.
     pub for_each: Option<Expr>,
     pub body: Body,
     pub span: Span,

@@ -46,7 +46,8 @@ pub struct Lifecycle {
 #[derive(Clone, Debug)]
 pub enum IgnoreChanges {
     All,
-    /// Paths from the resource's object. The first step of each is an attribute or a key.
+    /// The attribute paths that `ignore_changes` lists, such as `tags["Name"]`. Each path is
+    /// relative to the resource, and starts with an attribute name or a key.
     Paths(Vec<(Vec<StepKind>, Span)>),
 }
 

@@ -1,7 +1,7 @@
-//! Compares the locations of errors and warnings with those that OpenTofu 1.11.5 reported.
+//! Checks that errors and warnings have the same source locations as in OpenTofu 1.11.5.
 //!
-//! In `static_errors.txt`, a case starts with `=== NAME: DIAGNOSTICS`, followed by `main.tf`.
-//! Further files start with `--- PATH`. The location `-` means that ours may be on any line.
+//! In `static_errors.txt`, a case starts with `=== NAME: DIAGNOSTICS`, followed by the content of
+//! `main.tf`. Further files start with `--- PATH`. An expected location of `-` matches any line.
 
 use std::collections::BTreeSet;
 

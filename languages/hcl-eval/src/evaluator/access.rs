@@ -65,7 +65,10 @@ impl Evaluator<'_> {
         self.apply(elements, rest, errors)
     }
 
-    /// Applies accessors to `value`. `errors` is the error count from before `value` was computed.
+    /// Applies a chain of attribute accesses, indexes and splats to `value`.
+    ///
+    /// `errors` is the error count from before `value` was computed. If an error has occurred since
+    /// then, a splat yields an unknown value without being evaluated.
     fn apply(&mut self, mut value: Value, accessors: &[Accessor], errors: usize) -> Evaluation {
         for Accessor { kind, span } in accessors {
             budget::spend(1)?;

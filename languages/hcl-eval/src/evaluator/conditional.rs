@@ -87,7 +87,8 @@ fn either(first: &Value, second: &Value, ty: Type) -> Value {
     Value::unknown_with(ty, facts)
 }
 
-/// Returns the bound that lies further in the direction `outwards`.
+/// Returns the looser of two numeric bounds, or `None` (unbounded) if either is missing. `outwards`
+/// is `Less` for lower bounds and `Greater` for upper bounds.
 fn wider(first: Option<Bound>, second: Option<Bound>, outwards: Ordering) -> Option<Bound> {
     let (first, second) = first.zip(second)?;
     Some(match first.value.cmp(&second.value) {

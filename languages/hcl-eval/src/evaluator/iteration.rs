@@ -126,7 +126,8 @@ impl Evaluator<'_> {
         self.insert(each, key, value, collected)
     }
 
-    /// Evaluates a key or a condition, and returns the value if it is known and valid.
+    /// Evaluates the key or the `if` condition of a `for` expression, and converts the value to
+    /// `ty`. If the value is unknown or invalid, sets `collected.undecided` and returns `None`.
     fn decide(
         &mut self,
         expr: &Expr,

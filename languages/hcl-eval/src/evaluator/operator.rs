@@ -88,7 +88,9 @@ impl Evaluator<'_> {
         })
     }
 
-    /// Unwraps the result of an operator. `None` means that an operand has already failed.
+    /// Returns the value that the operator `symbol` produced, or records its error and returns a
+    /// placeholder. `result` is `None` if an operand has failed, in which case no second error is
+    /// recorded.
     fn outcome(
         &mut self,
         result: Option<Result<Value, Error>>,
@@ -104,8 +106,9 @@ impl Evaluator<'_> {
         Value::unknown(ty)
     }
 
-    /// Applies `&&` or `||`. An operand that decides the result hides an error in the other operand,
-    /// but not a type that cannot be a bool.
+    /// Applies `&&` or `||`. If an operand alone determines the result, as in `false && x`, an
+    /// evaluation error in the other operand is ignored. An operand that cannot be converted to a
+    /// bool is always an error.
     fn logical(
         &mut self,
         decisive: bool,

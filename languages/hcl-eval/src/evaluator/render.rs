@@ -10,7 +10,7 @@ use anneal_hcl_value::{Type, Value};
 use super::access::missing_variable;
 use super::{Context, Evaluation, Evaluator, Fatal, Isolated};
 
-/// Bytes of a template that the parser reads in one step of the budget.
+/// Parsing a template costs one step of the evaluation budget per this many bytes.
 const PARSED_BYTES_PER_STEP: usize = 16;
 
 const HIDDEN: &str = "the template failed; the reason is hidden because an argument is sensitive";
@@ -131,7 +131,8 @@ impl Evaluator<'_> {
     }
 }
 
-/// Parses a template, and checks that `variables` has every name, even those in untaken branches.
+/// Parses a template. Fails if the template references a variable that is missing from `variables`,
+/// even in a branch that would not be evaluated.
 fn parse(source: &Source, variables: &Value) -> Result<Expr, Diagnostic> {
     let template = parse_template(source).map_err(|mut errors| errors.swap_remove(0))?;
     let mut names = template.traversals().into_iter().map(|used| &used.root);
@@ -141,7 +142,8 @@ fn parse(source: &Source, variables: &Value) -> Result<Expr, Diagnostic> {
     }
 }
 
-/// Adds the location of the call to an error in `template`, and hides a sensitive template.
+/// Extends an error from rendering `template` with the location of the function call that rendered
+/// the template. If the template itself is sensitive, returns a generic error instead.
 fn locate(error: &Diagnostic, arguments: &[Value], template: &Source, call: &Span) -> Diagnostic {
     const NOTE: &str = "The template is rendered at ";
     if arguments[0].contains_marks() {
@@ -153,7 +155,8 @@ fn locate(error: &Diagnostic, arguments: &[Value], template: &Source, call: &Spa
         // text, which may come from a sensitive variable.
         error.span.take_if(|span| span.source() != template);
     }
-    // With nested templates, only the outermost call is named.
+    // Replace any "rendered at" note from a nested template, so that the error reports only the
+    // outermost call.
     let (detail, _) = error.detail.split_once(NOTE).unwrap_or((&error.detail, ""));
     let detail = format!("{}\n{NOTE}{call}.", detail.trim_end());
     error

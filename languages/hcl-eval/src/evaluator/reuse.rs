@@ -12,7 +12,8 @@ use crate::memo::Entry;
 /// Minimum [`Evaluator::work`] of a subexpression whose result is worth storing.
 const MIN_WORK: usize = 64;
 
-/// Functions whose result can differ between equal calls. A template may call any function.
+/// Functions whose results must not be cached, because they can differ for the same arguments. The
+/// template functions are included because a template may call any other function.
 const IMPURE: [&str; 5] = [
     "bcrypt",
     "templatefile",
@@ -21,7 +22,8 @@ const IMPURE: [&str; 5] = [
     "uuid",
 ];
 
-/// A subexpression: `expr` alone, or followed by some of its accessors.
+/// A subexpression whose result can be cached: `expr` followed by zero or more accessors. For
+/// example, `a.*.id` is a `Part` of `a.*.id[count.index]`.
 #[derive(Clone, Copy)]
 pub(super) struct Part<'a> {
     /// The node that contains both `expr` and `accessors`.
@@ -38,7 +40,9 @@ impl Part<'_> {
         }
     }
 
-    /// Returns the free references, unless the part may call an impure function.
+    /// Returns the subexpression's references to names that are defined outside of the
+    /// subexpression. Returns `None` if the result cannot be cached because an impure function may
+    /// be called.
     fn references(self) -> Option<Arc<[Traversal]>> {
         let mut exprs = vec![self.expr];
         let mut pending: Vec<_> = self.accessors.iter().collect();
@@ -57,7 +61,8 @@ impl Part<'_> {
 }
 
 impl Evaluator<'_> {
-    /// Returns the stored result of `part` if its inputs are unchanged, or else runs `compute`.
+    /// Returns the cached result of the subexpression `part` if the values that `part` references
+    /// are unchanged. Otherwise, evaluates the subexpression by calling `compute`.
     pub(super) fn reuse(
         &mut self,
         part: Part<'_>,
@@ -96,7 +101,8 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Resolves the leading names of each reference.
+    /// Looks up the current value of the variable or object at which each reference starts. These
+    /// values determine whether a cached result is still valid. Returns `None` if a lookup fails.
     fn inputs(&self, references: Option<&[Traversal]>) -> Option<Vec<Value>> {
         let references = references?;
         budget::spend(references.len()).ok()?;

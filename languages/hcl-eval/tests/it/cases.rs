@@ -1,4 +1,5 @@
-//! Answers generated cases in the format of `tests/hcl/expressions/oracle.py`.
+//! Evaluates generated test expressions, and formats the results as
+//! `tests/hcl/expressions/oracle.py` does, so that they can be compared with OpenTofu's.
 
 use std::collections::BTreeMap;
 

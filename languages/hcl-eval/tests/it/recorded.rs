@@ -1,4 +1,4 @@
-//! Replays answers that were recorded from OpenTofu 1.11.5.
+//! Evaluates expressions, and compares the results with results recorded from OpenTofu 1.11.5.
 
 use crate::cases::Operands;
 use crate::console;
@@ -20,7 +20,7 @@ fn replay(recorded: &str, minimum: usize) {
     assert!(differences.is_empty(), "{}", differences.join("\n"));
 }
 
-/// `tests/hcl/expressions/compare.py --cases 2500 --record` writes the file.
+/// Regenerate `generated.jsonl` with `tests/hcl/expressions/compare.py --cases 2500 --record`.
 #[test]
 fn generated_expressions_agree_with_tofu() {
     replay(include_str!("../data/generated.jsonl"), 2_000);

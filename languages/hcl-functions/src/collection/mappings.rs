@@ -200,7 +200,8 @@ fn transpose(call: &Call<'_>) -> Result<Value> {
     Ok(Value::map(Type::list(Type::String), lists))
 }
 
-/// Returns the wholly known `keys` of `zipmap`, which must be as many as the values.
+/// Converts the `keys` argument of `zipmap`, which must be wholly known, to strings. Fails if a key
+/// is null, or if the number of keys differs from `values`, the number of values.
 fn key_names(keys: &Value, values: usize) -> Result<Vec<Name>> {
     if keys.items().len() != values {
         return Err(Error::new(

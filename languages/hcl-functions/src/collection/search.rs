@@ -95,7 +95,8 @@ fn anytrue(call: &Call<'_>) -> Result<Value> {
     })
 }
 
-/// Compares each element of the first argument with the second argument.
+/// For a call such as `contains(list, value)`, yields whether each list element equals the value.
+/// Yields `None` where an unknown value prevents the comparison.
 fn comparisons<'a>(call: &Call<'a>) -> Result<impl Iterator<Item = Option<bool>> + 'a> {
     let (list, wanted) = (&call.args[0], &call.args[1]);
     budget::spend(list.size() / budget::KEYS_PER_STEP)?;
@@ -176,7 +177,7 @@ fn coalescelist(call: &Call<'_>) -> Result<Value> {
     }
 }
 
-/// Wraps `index` around a list of `length` elements.
+/// Returns `index` modulo `length`, as `element` requires. Negative indexes count from the end.
 fn wrapped(index: &Value, length: usize) -> Result<usize> {
     let index = index.as_number().and_then(|number| number.to_i64());
     let index = index.ok_or_else(|| Error::argument(1, "a whole number is required"))?;
@@ -252,8 +253,8 @@ fn matchkeys(call: &Call<'_>) -> Result<Value> {
         let mut results = wanted.items().iter().map(|search| key.known_equals(search));
         match results.find(|equal| *equal != Some(false)) {
             Some(Some(_)) => matches.push(value.clone()),
-            // If a comparison is unknown, return an empty list rather than an unknown list, as
-            // OpenTofu does.
+            // An unknown value makes it impossible to tell whether this key matches. OpenTofu
+            // returns an empty list in this case, not an unknown list, so do the same.
             Some(None) => return list_or_tuple(call.return_type, Vec::new()),
             None => {}
         }

@@ -133,7 +133,8 @@ fn flatten(call: &Call<'_>) -> Result<Value> {
     Ok(result.with_marks(marks))
 }
 
-/// Returns `false` if unknown values leave the number of leaves undecided.
+/// Flattens `list` recursively into `leaves`, and adds the marks of the flattened lists to `marks`.
+/// Returns `false` if the length of the result depends on an unknown value.
 fn collect_leaves(list: &Value, leaves: &mut Vec<Value>, marks: &mut Marks) -> Result<bool> {
     *marks |= list.marks();
     if list.is_unknown() || list.known_length().is_none() {
@@ -145,7 +146,8 @@ fn collect_leaves(list: &Value, leaves: &mut Vec<Value>, marks: &mut Marks) -> R
         if element.ty().is_sequence() && !element.is_null() {
             decided &= collect_leaves(element, leaves, marks)?;
         } else if element.is_unknown() && element.ty().is_dynamic() && !element.contains_marks() {
-            // OpenTofu counts a marked value of unknown type as a leaf.
+            // An unknown value of unknown type may turn out to be a list, so the result's length is
+            // unknown. Marked values are exempt, because OpenTofu counts them as a single element.
             decided = false;
         } else {
             leaves.push(element.clone());

@@ -11,7 +11,8 @@ use crate::error::{Error, Result};
 
 const MAX_KEY_BITS: u64 = 16_384;
 const MIN_PADDING_BYTES: usize = 8;
-/// The cube of the key size in bits, divided by this number, estimates the steps of a decryption.
+/// Scales the cost of a decryption: a key of N bits costs `N^3 / CUBED_BITS_PER_STEP` steps of the
+/// evaluation budget.
 const CUBED_BITS_PER_STEP: u64 = 100_000;
 
 const DER_INTEGER: u8 = 0x02;
@@ -105,7 +106,8 @@ fn ssh_field<'a>(input: &mut &'a [u8]) -> Option<&'a [u8]> {
 }
 
 fn openssh(input: &[u8]) -> Option<(&[u8], &[u8])> {
-    // No cipher, no key derivation, no options, and a single key.
+    // The header of an unencrypted OpenSSH private key file: the magic string, cipher `none`, key
+    // derivation function `none`, empty options, and a key count of 1.
     const UNENCRYPTED: &[u8] = b"openssh-key-v1\0\0\0\0\x04none\0\0\0\x04none\0\0\0\0\0\0\0\x01";
     const CHECK_BYTES: usize = 8;
     let mut input = input.strip_prefix(UNENCRYPTED)?;

@@ -33,7 +33,8 @@ const WEB_NAMES: [&str; 21] = [
 
 #[derive(Clone, Copy)]
 pub(super) enum Charset {
-    /// Each byte up to the given maximum is the code point of the same value.
+    /// A single-byte encoding in which byte N is Unicode code point N, such as ASCII or Latin-1.
+    /// The field is the highest valid byte.
     Direct(u8),
     /// UTF-16 with a byte order mark. The default order is big-endian.
     Utf16,

@@ -9,7 +9,8 @@ use super::LayoutBuilder;
 
 pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option<()> {
     let text = builder.text;
-    // The parser counts a lone carriage return as a line break.
+    // Give up if the text has a `\r` without a following `\n`. The YAML parser treats that as a
+    // line break, but this scanner splits lines only at `\n`.
     if text.split('\r').skip(1).any(|it| !it.starts_with('\n')) {
         return None;
     }
@@ -26,8 +27,9 @@ pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option
             _ if indent == 0 => {
                 let name = key(content)?;
                 is_in_section = name == section;
-                // Give up if the section may have an anchor. An alias to that anchor needs all
-                // entries, so none could be omitted.
+                // Do not split the section if `&` may define a YAML anchor for the whole section.
+                // An alias would expand to all of the section's entries, so the parser could not
+                // skip any.
                 if is_in_section && content.contains('&') {
                     return None;
                 }
