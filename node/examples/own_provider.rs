@@ -16,7 +16,8 @@ const TEMPLATE: &str = "
 heat_template_version: 2021-04-16
 resources: {note: {type: 'notes::Note', properties: {text: hello}}}";
 
-/// Stores each note as a file in this directory, named after its instance id.
+/// A provider that stores each note as a file in the given directory. The file name is the note's
+/// instance id.
 struct Notes(PathBuf);
 
 #[async_trait::async_trait]

@@ -106,7 +106,8 @@ pub(crate) fn managed(
     Ok(instances)
 }
 
-/// Returns an action on the stored instance of `change`, under the instance's stored name.
+/// Plans `action` for the existing instance that `change` affects. If the resource has moved, uses
+/// the previous address, under which the instance is still stored.
 fn existing(
     change: &ResourceChange,
     stored: &Stored<'_>,
@@ -199,8 +200,8 @@ pub(crate) fn outdated_data_sources(
     outdated.collect()
 }
 
-/// Keeps only the moves that rename a stored instance. Other moved objects are deleted under their
-/// old names, or imported under their new names.
+/// Removes the entries of `compiled.moved` that do not rename a stored instance. Such entries are
+/// unnecessary: the object is either deleted under its old name or imported under its new name.
 pub(crate) fn retain_renames(compiled: &mut Compiled, instances: &[PlannedInstance]) {
     let renamed = instances.iter().filter(|it| it.instance.is_some());
     let renamed: BTreeSet<_> = renamed.map(|instance| &instance.name).collect();

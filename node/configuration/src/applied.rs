@@ -1,5 +1,6 @@
-//! Recognizes the instances that a plan can skip, because drift detection has read them recently
-//! and their configuration is the one that was applied.
+//! Finds the instances that a plan can skip without calling their provider. An instance qualifies
+//! if drift detection has read its object recently, and its configuration has not changed since the
+//! last apply.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +21,8 @@ pub(crate) struct Applied(BTreeMap<InstanceAddress, AppliedConfig>);
 struct AppliedConfig {
     properties: Values,
     provider: ProviderInstance,
-    /// The stored provider configuration, with the values at the paths in `late` set to null.
+    /// The provider configuration that was last applied. The credentials listed in `late` are set
+    /// to null, so that comparisons ignore them.
     provider_config: Values,
     /// The paths of the credentials that are evaluated again for each provider call. Comparisons
     /// ignore them, because a new token does not change any object.
@@ -28,8 +30,9 @@ struct AppliedConfig {
 }
 
 impl Applied {
-    /// Collects the applied configurations from `stored`. Skips an instance if it was applied with
-    /// a different provider plugin from the plugin in `programs`.
+    /// Collects the last applied configuration of each settled instance without drift. `programs`
+    /// holds the provider plugins selected for this plan, and instances that were applied with
+    /// another plugin are skipped.
     pub(crate) fn new(stored: &Stored<'_>, programs: &BTreeMap<ProviderAddress, Json>) -> Self {
         let settled = stored.managed();
         let settled = settled.filter(|(_, it)| it.is_settled && it.drift.is_none());

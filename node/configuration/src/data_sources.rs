@@ -17,15 +17,18 @@ use anneal_hcl_value::{Type, Value, json};
 use crate::pin;
 use crate::remote_state::{self, SourceStacks};
 
-/// The typed JSON of each result, by a digest of the data source's address and arguments.
+/// The results of data source reads, each encoded as JSON with its type. The key is a digest of the
+/// data source's address and arguments.
 pub(crate) type Results = BTreeMap<String, String>;
 
-/// Intercepts the reads of data sources, and forwards all other requests to the plugins.
+/// Wraps the provider plugins to record data source results during a preview, and to replay those
+/// results during the apply. All other requests go straight to the plugins.
 pub(crate) struct Recorder<'a> {
     pub(crate) plugins: &'a Plugins,
     pub(crate) host: &'a dyn Host,
     pub(crate) sources: &'a SourceStacks<'a>,
-    /// The directories of the plan and of the apply, if they differ.
+    /// The paths of `plan/` and `apply/`, or `None` if planning and applying use the same
+    /// directory.
     pub(crate) copies: Option<(&'a str, &'a str)>,
     pub(crate) reviewed: &'a Results,
     pub(crate) results: RefCell<Results>,
@@ -36,7 +39,9 @@ impl Recorder<'_> {
         json::decode_typed(self.reviewed.get(key?)?, &Type::Dynamic).ok()
     }
 
-    /// Reads from the plugins. Paths in the apply's directory are redirected to the plan's.
+    /// Sends the read requests to the provider plugins. Expressions see paths under `apply/`, but
+    /// planning uses the files under `plan/`. Paths are therefore rewritten to `plan/` in the
+    /// requests, and back to `apply/` in the responses.
     fn read_plugins(&self, mut requests: Vec<ReadRequest>) -> Vec<Response<Value>> {
         let Some((plan, apply)) = self.copies else {
             return self.plugins.read(&requests);

@@ -39,13 +39,14 @@ use self::storage::StackKey;
 pub use self::upkeep::{Cleanup, WorkingDirectories};
 
 pub(crate) struct WorkingDirectory<'a> {
-    /// The root module during the plan.
+    /// The path of the root module's directory during the plan.
     pub(crate) plan_root: PathBuf,
-    /// The root module during the apply.
+    /// The path of the root module's directory during the apply.
     pub(crate) apply_root: String,
     /// The value of `path.cwd`.
     pub(crate) cwd: String,
-    /// The host and the upload that the stack's current revision is pinned to.
+    /// The host that stores the working directory of the stack's current revision, and the id of
+    /// the upload that the directory must contain.
     pub(crate) pin: Option<Pin>,
     host: &'a str,
     copies: Option<Copies<'a>>,
@@ -73,7 +74,8 @@ impl<'a> WorkingDirectory<'a> {
         })
     }
 
-    /// Waits for other plans of the stack, and then writes the uploaded files.
+    /// Prepares the stack's working directory from the files uploaded with `request`. Blocks while
+    /// another plan of the same stack is using the directory.
     pub(crate) fn uploaded(
         host_directory: &Path,
         request: &ConfigurationRequest<'a>,
@@ -126,7 +128,8 @@ impl<'a> WorkingDirectory<'a> {
         })
     }
 
-    /// Returns the top directories of the plan and of the apply, if the files were uploaded.
+    /// Returns the paths of `plan/` and `apply/`, or `None` if the user's own directory is used
+    /// instead of uploaded files.
     pub(crate) fn copies(&self) -> Option<(&str, &str)> {
         let copies = self.copies.as_ref()?;
         copies.plan.to_str().zip(copies.apply.to_str())

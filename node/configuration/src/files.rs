@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use anneal_hcl_functions::{FileKind, Host};
 use anneal_hcl_host::files::LocalHost;
 
-/// A host that keeps the digest of each file that is read.
+/// Wraps `LocalHost`, through which HCL functions read files, and records a digest of each file
+/// read.
 pub(crate) struct TrackingHost {
     inner: LocalHost,
     digests: RefCell<BTreeMap<String, Vec<u8>>>,
@@ -18,7 +19,7 @@ impl TrackingHost {
         Self { inner, digests }
     }
 
-    /// Returns the digests by path.
+    /// Returns the digest of each file read so far, keyed by path.
     pub(crate) fn digests(&self) -> BTreeMap<String, Vec<u8>> {
         self.digests.borrow().clone()
     }

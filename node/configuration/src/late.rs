@@ -25,7 +25,8 @@ use self::evaluation::{Evaluation, EvaluationError};
 use self::session::Session;
 pub(crate) use self::settings::{LateSettings, is_needed};
 
-/// How long the variables of an apply are kept while the apply is not committed.
+/// How long the ephemeral variables of a planned apply stay in memory if its revision is never
+/// committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Idle time after which the ephemeral resources of a converged stack are closed.
@@ -35,7 +36,8 @@ const CONVERGED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 /// slowest creates, so that their dependents and their retries get the same values.
 const UNFINISHED_IDLE_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
 
-/// The late inputs that this member evaluates. All methods block.
+/// Evaluates the arguments that are computed at call time instead of being stored: ephemeral
+/// values, write-only arguments and expiring credentials. All methods block.
 pub struct LateInputs {
     stacks: StoredStacks,
     host_directory: PathBuf,
@@ -45,13 +47,14 @@ pub struct LateInputs {
     applies: Mutex<BTreeMap<String, Arc<Apply>>>,
 }
 
-/// The values of an apply.
+/// The in-memory state of one apply: its ephemeral variables and its cached evaluation results.
 struct Apply {
     stack: StackKey,
     created: Instant,
     /// The values of the ephemeral variables. Empty if this process did not plan the apply.
     variables: Mutex<InputValues>,
-    /// Locked during an evaluation, so that concurrent requests share its reads.
+    /// Cached results of data sources and ephemeral resources. The lock is held for a whole
+    /// evaluation, so that concurrent requests reuse these results instead of reading twice.
     session: Mutex<Session>,
 }
 
@@ -72,7 +75,8 @@ impl LateInputs {
         }
     }
 
-    /// Returns the late arguments of a provider or a resource.
+    /// Evaluates the provider or resource arguments that are computed at call time instead of being
+    /// stored. Errors are returned in the response.
     pub fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse {
         match self.values(request) {
             Ok(values) => LateInputResponse {
@@ -92,7 +96,7 @@ impl LateInputs {
     pub fn sweep(&self) {
         let applies = lock(&self.applies).clone();
         for (id, apply) in applies {
-            // A locked session is in use.
+            // Skip the session if an evaluation currently holds its lock.
             let Ok(mut session) = apply.session.try_lock() else {
                 continue;
             };
@@ -123,8 +127,8 @@ impl LateInputs {
     pub fn close(&self) {
         let applies = std::mem::take(&mut *lock(&self.applies));
         for apply in applies.values() {
-            // Skip a locked session. The evaluation that is using it closes its ephemeral resources
-            // on dropping the last reference.
+            // Skip a session that a running evaluation has locked. Its ephemeral resources are
+            // closed when that evaluation drops the last reference to the session.
             if let Ok(mut session) = apply.session.try_lock() {
                 session.close();
             }
@@ -181,7 +185,8 @@ impl LateInputs {
 }
 
 impl Drop for LateInputs {
-    /// Closing an ephemeral resource blocks, which an asynchronous task must not do.
+    /// Drops the applies on a new thread. Dropping them closes ephemeral resources, which blocks,
+    /// and the caller may be an async task.
     fn drop(&mut self) {
         let applies = std::mem::take(&mut *lock(&self.applies));
         if !applies.is_empty() {

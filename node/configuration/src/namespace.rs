@@ -7,13 +7,13 @@ use anneal_hcl_syntax::{Diagnostic, Span};
 use anneal_policy::{Policy, Violation};
 use anneal_provider::Sandbox;
 
-/// Returns the secret that supplies a root variable.
+/// Returns the namespace secret `TF_VAR_{variable}`, which sets a variable of the root module.
 pub(crate) fn secret<'a>(sandbox: &'a Sandbox, variable: &str) -> Option<&'a str> {
     let secret = sandbox.secrets().get(&format!("TF_VAR_{variable}"));
     secret.map(String::as_str)
 }
 
-/// Masks the secrets that a provider has quoted.
+/// Masks the namespace's secrets in `diagnostics`, because a provider's error may quote them.
 pub(crate) fn mask(sandbox: &Sandbox, diagnostics: &mut [Diagnostic]) {
     for diagnostic in diagnostics {
         diagnostic.summary = sandbox.mask(&diagnostic.summary).into();

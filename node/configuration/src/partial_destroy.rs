@@ -1,4 +1,5 @@
-//! The declaration that remains after a destroy with targets. No definition is compiled again.
+//! Determines which resources and outputs stay declared after a destroy with `--target`. They keep
+//! their stored definitions and are not recompiled.
 
 use std::cell::RefCell;
 use std::collections::BTreeSet;
@@ -10,8 +11,8 @@ use anneal_hcl_plan::{Action, Plan};
 
 use crate::stored::{Stored, managed_address};
 
-/// Adds the remaining outputs to `compiled`, and returns the resources that keep their stored
-/// definitions.
+/// Returns the names of the resources that survive a targeted destroy with their stored
+/// definitions. Sets `compiled.outputs` to the outputs that reference only those resources.
 pub(crate) fn keep_remainder(
     compiled: &mut Compiled,
     config: &Config,
@@ -34,8 +35,10 @@ pub(crate) fn keep_remainder(
     retained
 }
 
-/// Returns the names of the resources that stay declared. Excludes deleted resources, resources
-/// without an instance, and the data sources and conditions that reference an excluded resource.
+/// Returns the names of the resources that stay declared after a targeted destroy.
+///
+/// A resource is dropped if the plan deletes it or if it has no instance. Data sources and
+/// conditions that reference a dropped resource are dropped too.
 fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
     let mut retained = stored.stack.declared.clone();
     retained.retain(|name| stored.current.contains_key(&**name));
@@ -70,7 +73,8 @@ fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
     }
 }
 
-/// Returns the attributes that `evaluate` looks up.
+/// Runs `evaluate` with a recording `Lookup`, and returns the resource attributes that were
+/// referenced.
 fn references(evaluate: impl FnOnce(&dyn Lookup)) -> BTreeSet<Reference> {
     let collector = Collector(RefCell::default());
     evaluate(&collector);

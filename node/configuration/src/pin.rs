@@ -16,8 +16,12 @@ pub(crate) fn uses_disk(provider: &ProviderAddress) -> bool {
     matches!(&*provider.type_name, "local" | "archive" | "external")
 }
 
-/// Returns whether the apply may use the working directory. `root` is the root module during the
-/// plan, and `apply_top` is the top directory during the apply.
+/// Returns whether the stack must be pinned to the host of its working directory. This is the case
+/// if the configuration has a provisioner, a provider that uses local files, or an argument that
+/// names a file in the directory.
+///
+/// `root` is the root module's path during the plan. `apply_top` is the top of the working
+/// directory during the apply.
 pub(crate) fn is_needed(
     config: &Config,
     plan: &Plan,

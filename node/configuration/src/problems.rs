@@ -1,4 +1,4 @@
-//! Converts diagnostics to the problems of the API.
+//! Converts HCL diagnostics to the `Problem` messages of the gRPC API.
 
 use anneal_definition::budget::{self, Exhausted};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics};
@@ -10,14 +10,15 @@ use anneal_proto::v1;
 /// instance.
 const MAX_PROBLEMS: usize = 50;
 
-/// The reason why no plan is returned.
+/// A planning error: either diagnostics about an invalid configuration, or any other error.
 pub(crate) enum Failure {
     Invalid(Diagnostics),
     Other(SubmitError),
 }
 
 impl Failure {
-    /// Returns the error for the caller, with the diagnostics that were collected `earlier`.
+    /// Converts the failure to a `SubmitError`. For an invalid configuration, the error also
+    /// includes the diagnostics in `earlier`, which were collected before the failure.
     pub(crate) fn into_error(self, mut earlier: Diagnostics) -> SubmitError {
         match self {
             Self::Other(error) => error,

@@ -56,13 +56,14 @@ pub(crate) struct Record {
     pub(crate) data_sources: BTreeMap<String, String>,
     #[prost(btree_map = "string, message", tag = "10")]
     changes: BTreeMap<String, Change>,
-    /// The resources that had work pending or in progress.
+    /// The names of the resources with pending or running actions when the plan was computed.
     #[prost(string, repeated, tag = "11")]
     unfinished: Vec<String>,
     /// Whether the apply starts with an empty working directory, although the stack had one.
     #[prost(bool, tag = "12")]
     is_directory_lost: bool,
-    /// The names of the ephemeral variables that were set. The apply may use other values.
+    /// The names of the ephemeral variables that were set for the plan. The apply must set the same
+    /// variables, but their values may differ.
     #[prost(string, repeated, tag = "20")]
     pub(crate) ephemeral_variables: Vec<String>,
     /// The digest of the outputs that were read from other stacks.
@@ -76,16 +77,17 @@ struct Change {
     action: String,
     #[prost(uint64, optional, tag = "2")]
     instance: Option<u64>,
-    /// The attributes whose planned values were not wholly known.
+    /// The attributes whose planned value was partly or entirely unknown until the apply.
     #[prost(string, repeated, tag = "3")]
     unknown: Vec<String>,
-    /// The digest of the other attributes that change.
+    /// Digest of the changed attributes, excluding those listed in `unknown`.
     #[prost(bytes = "vec", tag = "4")]
     digest: Vec<u8>,
 }
 
 impl Record {
-    /// Returns the record of the reviewed plan, or `None` for a preview.
+    /// Decodes the record of the previewed plan that an apply request carries. Fails if that plan
+    /// is stale. Returns `None` if the request is itself a preview.
     pub(crate) fn reviewed(
         request: &ConfigurationRequest<'_>,
     ) -> Result<Option<Self>, SubmitError> {
@@ -108,7 +110,8 @@ impl Record {
         Self::decode(request.repeats?).ok()
     }
 
-    /// Starts the record of a plan. An apply repeats the choices of the `reviewed` plan.
+    /// Creates the record for a new plan. An apply copies the timestamp, the random seed and the
+    /// refresh decision from the `reviewed` preview, so that both compute the same plan.
     pub(crate) fn begin(
         request: &ConfigurationRequest<'_>,
         reviewed: Option<&Self>,
@@ -137,7 +140,8 @@ impl Record {
         self.seed[..].try_into().unwrap_or_default()
     }
 
-    /// Fails if the `reviewed` plan has an ephemeral variable that `given` lacks.
+    /// Records the names of the ephemeral variables in `given`. Their values are never saved, so
+    /// this fails if a variable was set for the `reviewed` plan but is missing now.
     pub(crate) fn set_ephemeral_variables(
         &mut self,
         given: &InputValues,
@@ -155,8 +159,9 @@ impl Record {
         )))
     }
 
-    /// Records each planned action with a digest of its changed attributes. The digest omits the
-    /// attributes that were unknown in the `reviewed` plan.
+    /// Records each planned action and a digest of the attributes that the action changes, so that
+    /// the apply can be compared with the preview. Attributes that were unknown in the `reviewed`
+    /// plan are left out of the digest, because they may be known by now.
     pub(crate) fn set_changes(
         &mut self,
         plan: &Plan,
@@ -223,8 +228,9 @@ impl Record {
         let Some(reviewed) = reviewed else {
             return false;
         };
-        // Actions that finished after the review may have made an unknown value known. A reviewed
-        // replacement may then become an update, or the change may disappear.
+        // Allow the apply to do less than the reviewed plan if that plan had unknown values and
+        // actions were still pending. Once those values are known, a replacement may become an
+        // update, or the change may disappear.
         let may_shrink = !self.unfinished.is_empty() && !reviewed.unknown.is_empty();
         match now {
             Some(now) if is_same_action => now.digest == reviewed.digest,
@@ -259,7 +265,8 @@ impl Change {
     }
 }
 
-/// Returns `None` if the apply leaves the object alone.
+/// Returns the action's name as stored in the plan record, or `None` if the instance is neither
+/// changed nor imported.
 fn action_name(instance: &PlannedInstance) -> Option<&'static str> {
     Some(match instance.action {
         InstanceAction::Unchanged => instance.import.as_ref().map(|_| "import")?,

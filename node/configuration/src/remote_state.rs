@@ -51,7 +51,8 @@ fn read_file(config: &Value, path: &str, host: &dyn Host) -> Result<Value, Strin
     Ok(with_outputs(config, outputs))
 }
 
-/// Returns the data source's result. A null output counts as missing, so its default applies.
+/// Builds the result of a `terraform_remote_state` data source: its arguments (`config`) plus an
+/// `outputs` attribute. The `defaults` argument fills in missing and null outputs.
 fn with_outputs(config: &Value, outputs: impl Iterator<Item = (Name, Value)>) -> Value {
     let defaults = config.get("defaults").map(|it| it.entries().clone());
     let mut all = defaults.unwrap_or_default();

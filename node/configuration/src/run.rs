@@ -258,7 +258,8 @@ impl Run<'_> {
         if self.request.terraform_state.is_none() {
             stored::assign_types(&mut state, stored, &plugins);
         }
-        // Ignore unavailable providers here. The plan reports each at the block that needs it.
+        // Skip providers whose plugin is unavailable. Planning reports that error later, at the
+        // block that uses the provider.
         let providers = requirements.keys().chain(earlier.keys());
         let programs = providers.filter_map(|it| Some((it.clone(), plugins.program(it).ok()?)));
         let programs = programs.collect();
@@ -281,7 +282,8 @@ impl Run<'_> {
         })
     }
 
-    /// Checks a plan against the reviewed plan.
+    /// Checks that the plan computed for the apply still matches the plan that the user reviewed. A
+    /// state file import must also leave all objects unchanged, unless `accept_changes` is set.
     fn approve(&self, plan: &Plan, record: &Record, reviewed: &Record) -> Result<(), Failure> {
         if let Some(reason) = record.difference(reviewed) {
             return Err(record::stale(&reason).into());
@@ -292,7 +294,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Describes the effects of an apply that are not changes of objects.
+    /// Returns notes about effects that the plan's list of changes does not show, such as importing
+    /// a state file or resuming an unfinished apply.
     fn notes(&self, plan: &Plan) -> Vec<String> {
         let mut notes = Vec::new();
         if self.request.terraform_state.is_some() {

@@ -46,7 +46,7 @@ pub(crate) fn read(bytes: &[u8], context: Context<'_>) -> Result<State, Diagnost
     Ok(state)
 }
 
-/// Reads only the outputs of a state file, whatever the state of its objects.
+/// Reads the outputs of a Terraform state file, without decoding its resources' attributes.
 pub(crate) fn read_outputs(bytes: &[u8]) -> Result<BTreeMap<Name, Value>, Diagnostic> {
     outputs(&parse(bytes)?)
 }
@@ -117,10 +117,10 @@ impl Reader<'_> {
         })
     }
 
-    /// Parses a provider address. A provider of Terraform's registry moves to the default registry,
-    /// unless the configuration names Terraform's registry explicitly.
+    /// Parses a provider address from a state file. Replaces the host `registry.terraform.io` with
+    /// the default registry, unless the configuration names that host explicitly for the provider.
     fn provider(&self, text: &str) -> Result<ProviderInstance, String> {
-        // Terraform 0.12 wrote `provider.aws`.
+        // Also accept the address format of Terraform 0.12, such as `provider.aws`.
         let legacy =
             || ProviderConfigAddress::parse_instance(&Provider::read(text)?.to_string()).ok();
         let parsed = ProviderConfigAddress::parse_instance(text)
@@ -134,8 +134,9 @@ impl Reader<'_> {
         Ok(ProviderInstance { config, key })
     }
 
-    /// Decodes the attributes with the provider's schema. Attributes that were written for another
-    /// schema keep the types of JSON, which the provider converts when it upgrades the object.
+    /// Decodes an instance's attributes with the types from the provider's schema. If the instance
+    /// was written with another schema version, decodes them as plain JSON. The provider converts
+    /// them when it upgrades the object's state.
     fn attributes(
         &self,
         provider: &ProviderAddress,
@@ -146,7 +147,7 @@ impl Reader<'_> {
         let text = text.filter(|text| text.starts_with('{'));
         let text = text.ok_or("`attributes` is not an object")?;
         let providers = self.context.providers;
-        // The plan reports a missing provider or type.
+        // Ignore a missing provider or resource type here. Planning reports that error later.
         let schema = resource_schema(providers, provider, ResourceMode::Managed, type_name);
         let schema = schema.ok().flatten();
         let typed = schema
@@ -182,7 +183,8 @@ fn dependency(text: &str) -> Result<ConfigResource, String> {
     Ok(address.config_resource())
 }
 
-/// Marks the parts that `sensitive_attributes` lists.
+/// Marks the parts of `value` at `paths` as sensitive. `paths` is the `sensitive_attributes` field
+/// of a state file.
 fn mark_sensitive(value: &Value, paths: &Json) -> Result<Value, String> {
     let paths = match paths {
         Json::Null => Some(Vec::new()),
@@ -195,8 +197,11 @@ fn mark_sensitive(value: &Value, paths: &Json) -> Result<Value, String> {
     Ok(value.mark_paths(&paths))
 }
 
-/// Converts a path of the state file. A path into a dynamically typed value that is still wrapped
-/// as `{"value": ..., "type": ...}` ends at the wrapper, so that the mark survives the upgrade.
+/// Converts an entry of a state file's `sensitive_attributes` to a path into `value`.
+///
+/// A dynamically typed value may still be wrapped as `{"value": ..., "type": ...}`. A path into
+/// such a value is cut off at the wrapper, so that the value stays sensitive after the provider
+/// upgrades the state.
 fn marked_path(value: &Value, steps: &Json) -> Option<(Path, Marks)> {
     let mut path = Path::default();
     for step in steps.as_array()? {
@@ -208,7 +213,8 @@ fn marked_path(value: &Value, steps: &Json) -> Option<(Path, Marks)> {
                 Some(index) => Step::Index(index.try_into().ok()?),
                 None => break,
             },
-            // Any other key is an element of a set, and a set is marked as a whole.
+            // An index that is neither a string nor a number selects a set element. Stop at the
+            // set, which can only be marked sensitive as a whole.
             ("index", _) => break,
             _ => return None,
         };

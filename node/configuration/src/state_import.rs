@@ -35,7 +35,8 @@ pub(crate) fn read(
     Ok(state)
 }
 
-/// Refuses a plan that would lose track of an object in the state file.
+/// Checks that the plan imports every object in the Terraform state file. Fails if an object is
+/// missing from the configuration, or depends on values that are not known yet.
 pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
     let deleted = plan
         .resources

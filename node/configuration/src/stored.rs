@@ -80,7 +80,8 @@ impl<'a> Stored<'a> {
         Ok(state)
     }
 
-    /// Returns the providers of `state`, with the plugins that the stack last used.
+    /// Maps each provider in `state` to the plugin with which the stack's objects were last
+    /// applied.
     pub(crate) fn programs(&self, state: &State) -> StoredPrograms {
         let mut programs = StoredPrograms::new();
         for (address, object) in &state.resources {
@@ -101,7 +102,8 @@ impl<'a> Stored<'a> {
         Some(newest.value.get(DIRECTORY_KEY)?.as_str()?.to_owned())
     }
 
-    /// Returns the provider configuration of the applied definition, with the reserved keys.
+    /// Returns the provider configuration with which the instance was last created or updated,
+    /// including its secrets and the reserved keys that Anneal adds, such as `$program`.
     fn provider_config(&self, instance: &StoredInstance) -> Option<Json> {
         let config = ProviderConfig::of(&instance.body).ok()??;
         let secrets = config.secrets(&self.stack.parameters)?;
@@ -167,8 +169,9 @@ fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
     })
 }
 
-/// Gives each object the type of its schema, and marks the parts that `stored` records as
-/// sensitive. An object of another schema version stays as it is, for its provider to upgrade.
+/// Converts each object in `state` to the type that its provider's schema declares, and restores
+/// the sensitive marks recorded in `stored`. An object written with another schema version is not
+/// converted, because its provider must upgrade the object first.
 pub(crate) fn assign_types(state: &mut State, stored: &Stored<'_>, providers: &dyn Providers) {
     let mut types = BTreeMap::new();
     for (address, object) in &mut state.resources {

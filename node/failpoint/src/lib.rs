@@ -38,7 +38,8 @@ points! {
     LogBeforeWrite = "log_before_write",
     /// After a batch is written to the log, before the flush.
     LogBeforeFlush = "log_before_flush",
-    /// After a batch is flushed, before the watermark is updated.
+    /// After a batch of log entries is flushed, before its last index is recorded in the watermark
+    /// file, which is used to detect a truncated log.
     LogBeforeWatermark = "log_before_watermark",
     /// After a batch is durable, before the write is acknowledged.
     LogBeforeAnswer = "log_before_answer",
@@ -57,8 +58,8 @@ points! {
     /// After a batch is applied in memory and its rows are queued, before subscribers and proposers
     /// are notified.
     GroupApplied = "group_applied",
-    /// After the rows of applied batches are written, which may be well after the proposers were
-    /// notified.
+    /// After the rows changed by applied log entries are written to storage. The callers that
+    /// proposed those entries may have received their results much earlier.
     RowsWritten = "rows_written",
     /// After the files of a checkpoint are created, before they are synced.
     CheckpointUnflushed = "checkpoint_unflushed",

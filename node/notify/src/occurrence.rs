@@ -1,4 +1,5 @@
-//! Selects the events that webhooks report, and discards their text.
+//! Selects the stack events that webhooks report, and reduces each event to fields that are safe to
+//! send. The message text is dropped.
 
 use std::io;
 
@@ -74,14 +75,15 @@ pub(crate) fn stack_name(state: &StateMachine, id: StackId) -> Option<(Text, Tex
     }
 }
 
-/// The extent of a [`replay`].
+/// How far a [`replay`] advanced in the log, and how many events were read.
 pub(crate) struct Replayed {
-    /// The last log index that was covered.
+    /// The log index up to which events were replayed.
     pub(crate) index: u64,
     pub(crate) event_count: u64,
 }
 
-/// Visits the stored occurrences of a namespace after log index `cursor`. Blocks on storage.
+/// Calls `visit` for each stored event of `namespace` after log index `cursor` that webhooks can
+/// report. Performs blocking storage reads.
 pub(crate) fn replay(
     replica: &Replica,
     namespace: &str,

@@ -20,8 +20,9 @@ use crate::{
 const MAX_QUEUED: u64 = 10_000;
 /// Age after which a failed notification is dropped. Covers an outage over a weekend.
 const MAX_AGE_MS: u64 = 3 * 24 * 60 * 60 * 1000;
-/// Maximum number of quiet periods, during which a stack's repeated events are summarized. Bounds
-/// the size of the outbox record. At the limit, the oldest period ends early.
+/// Maximum number of quiet periods tracked at once, which bounds the size of the outbox record.
+/// During a quiet period, a stack's repeated events are counted and then sent as one summary. At
+/// the limit, the oldest period ends early.
 const MAX_QUIET_PERIODS: usize = 500;
 /// The cursor is committed after this many events even if none caused a notification. This limits
 /// how many events a new leader must replay.
@@ -33,7 +34,8 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5 * 60);
 pub(crate) struct Outbox {
     stored: StoredOutbox,
     subscribed: Vec<i32>,
-    /// Makes ids unique across webhooks, and across restores of the same backup.
+    /// Prefix of notification ids. Keeps the ids unique across webhooks, and across clusters
+    /// restored from the same backup.
     id_prefix: String,
     /// The sequence numbers of the queued notifications that have been committed.
     committed: Range<u64>,
@@ -150,7 +152,9 @@ impl Outbox {
         self.is_dirty = true;
     }
 
-    /// Records a failed attempt to send a notification from `time_ms`. Returns the backoff.
+    /// Records a failed attempt to send the notification `sequence`, and returns the delay before
+    /// the next attempt. `time_ms` is the time of the notification's event, which is checked
+    /// against `MAX_AGE_MS`.
     pub(crate) fn record_failure(
         &mut self,
         sequence: u64,
@@ -184,8 +188,9 @@ impl Outbox {
             .min()
     }
 
-    /// Queues the summaries that are due, and returns all changes since `version` of the outbox
-    /// record. The caller must discard the outbox unless the writes are committed.
+    /// Queues the event summaries that are due, and returns the writes that persist all changes to
+    /// the outbox. The writes expect the stored outbox record to be at `version`. If they are not
+    /// committed, the caller must discard this `Outbox`.
     pub(crate) fn take_writes(
         &mut self,
         id: &WebhookId,

@@ -30,7 +30,8 @@ impl WebhookId {
         self.key(RecordKind::Delivery, self.name.clone())
     }
 
-    /// Each notification has its own record, so that a write does not grow with the queue.
+    /// Returns the record key of a queued notification. Each notification is stored separately, so
+    /// that adding a notification does not rewrite the whole queue.
     pub(crate) fn notification_key(&self, sequence: u64) -> RecordKey {
         self.key(
             RecordKind::Delivery,

@@ -13,7 +13,8 @@ use crate::{
     signature::SigningKey,
 };
 
-/// Limit per namespace. Each webhook has a queue in the memory of every member.
+/// Maximum number of webhooks per namespace. Limited because every member keeps each webhook's
+/// queue in memory.
 const MAX_WEBHOOKS: usize = 16;
 const MAX_NAME_BYTES: usize = 63;
 const MAX_URL_BYTES: usize = 2048;

@@ -14,7 +14,8 @@ use crate::{
     worker::{self, Update},
 };
 
-/// Number of updates that a worker can lag behind before it must read events from storage.
+/// Capacity of the channel that passes events to a namespace's webhook tasks. A task that falls
+/// further behind must read the missed events from storage.
 const MAX_BUFFERED_UPDATES: usize = 256;
 
 /// Delivers notifications whenever this member is the leader. Dropping the future stops delivery.
@@ -43,7 +44,7 @@ pub async fn run(replica: Replica) {
 struct Router<'a> {
     replica: &'a Replica,
     leadership: &'a Leadership,
-    /// Contains only namespaces that have webhooks.
+    /// The webhook tasks of each namespace. A namespace without webhooks has no entry.
     namespaces: BTreeMap<Text, Subscribers>,
 }
 
@@ -54,7 +55,7 @@ struct Subscribers {
 
 impl Subscribers {
     fn send(&self, update: Update) {
-        // Sending fails only without receivers.
+        // Ignore the error, which only means that no webhook task is subscribed.
         let _ = self.updates.send(Arc::new(update));
     }
 }

@@ -89,8 +89,9 @@ pub(crate) async fn send(
         .timeout(REQUEST_TIMEOUT)
         .header(CONTENT_TYPE, "application/json")
         .header(USER_AGENT, concat!("anneal/", env!("CARGO_PKG_VERSION")))
-        // The URL could point at an Anneal member. This header stops that member from trusting the
-        // request because of the local Unix user that sent it.
+        // The webhook URL could point at an Anneal member on this host, which may authenticate a
+        // local request by the sender's Unix user. This header disables that authentication, so a
+        // webhook cannot act with this process's permissions.
         .header(SANDBOX_HEADER, "1")
         .header("webhook-id", &notification.id)
         .header("webhook-timestamp", timestamp)

@@ -5,7 +5,7 @@ use std::ops::RangeInclusive;
 use base64::{Engine, engine::general_purpose::STANDARD};
 use ring::hmac;
 
-/// The key sizes that the specification allows.
+/// The signing key lengths, in bytes, that the Standard Webhooks specification allows.
 const KEY_BYTES: RangeInclusive<usize> = 24..=64;
 
 pub(crate) struct SigningKey(hmac::Key);

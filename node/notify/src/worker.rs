@@ -20,16 +20,19 @@ use crate::{
     send::{self, DeliveryError},
 };
 
-/// Changes are collected for this long, which merges a burst of events into a notification and
-/// limits the rate of a webhook's log entries.
+/// How long changes to a webhook's queue are buffered before they are committed. The delay merges a
+/// burst of events into one notification, and limits the rate of Raft log entries.
 const COMMIT_DELAY: Duration = Duration::from_secs(1);
-/// Delay before an interrupted worker starts again from the replicated state.
+/// Delay before a webhook's delivery task restarts after an interruption. The task then reloads its
+/// queue from the replicated state.
 const RESTART_DELAY: Duration = Duration::from_secs(1);
 /// How often a worker with pending notifications checks whether a paused cluster has resumed.
 const RESUME_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The effect of a batch of log entries on a namespace. A replay sees a batch either completely or
-/// not at all, so the cursor never points into the middle of an update.
+/// The events and record changes that a batch of applied log entries produced in a namespace.
+///
+/// A replay from storage sees either the whole batch or none of the batch, so a webhook's cursor
+/// never points into the middle of an `Update`.
 #[derive(Default)]
 pub(crate) struct Update {
     /// Index of the last entry.
@@ -120,8 +123,8 @@ impl<'a> Worker<'a> {
                 update = updates.recv() => match update {
                     Ok(update) if !update.is_gap => self.apply(&update)?,
                     Ok(_) | Err(RecvError::Lagged(_)) => {
-                        // Discard the buffered updates, because the replay reads the same events
-                        // from storage.
+                        // This task missed some updates, so replay the events from storage. Discard
+                        // the buffered updates first, because the replay covers them too.
                         *updates = updates.resubscribe();
                         self.replay().await?;
                     }

@@ -25,12 +25,12 @@ pub struct Policy {
     /// The Unix user of the namespace's commands, files and plugins.
     pub user: Option<String>,
     pub approval: Approval,
-    /// The value of [`POOL_LABEL`] that engines need.
+    /// If set, only engines whose [`POOL_LABEL`] label has this value run the namespace's actions.
     pub pool: Option<String>,
     pub max_stacks: Option<u64>,
     pub max_resources: Option<u64>,
     pub max_concurrent_actions: Option<u64>,
-    /// Empty if the namespace has no policy.
+    /// The namespace's name, or an empty string if no policy is set for the namespace.
     namespace: String,
     types: Option<AllowList>,
     providers: Option<AllowList>,
@@ -54,7 +54,8 @@ impl Policy {
         view.map_or_else(Self::default, |view| Self::of(state, &view.row.namespace))
     }
 
-    /// Returns whether any namespace has a policy. Cheaper than looking up a stack.
+    /// Returns whether any namespace has a policy. Callers can use this cheap check to avoid
+    /// looking up a stack's namespace and policy.
     pub fn exists_in(state: &StateMachine) -> bool {
         state.records(RecordKind::Policy, None).next().is_some()
     }

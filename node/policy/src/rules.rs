@@ -12,16 +12,18 @@ const MAX_PATTERNS: usize = 256;
 /// enough for a pattern to spell out any resource type name in use.
 const MAX_NAME_BYTES: usize = 256;
 const PROVISIONERS: [&str; 3] = ["local-exec", "remote-exec", "file"];
-/// The resource types that the `restricted` preset allows. They are safe to allow, because each
-/// either has no side effects or needs a provider, and the preset allows no provider.
+/// The resource types that the `restricted` preset allows. The broad patterns are safe: any
+/// matching type with side effects also needs a provider, and the preset's provider allow-list is
+/// empty.
 const RESTRICTED_TYPES: [&str; 3] = ["OS::*", "AWS::*", PROVIDER_TYPES];
 
-/// A policy that cannot be stored.
+/// The validation error for a policy whose rules are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid policy: {0}")]
 pub struct InvalidPolicy(String);
 
-/// Adds the rules of `preset`, which may be empty, and validates the result.
+/// Adds the rules of the named `preset` to `rules`, and validates the result. An empty name selects
+/// no preset.
 pub fn complete_rules(
     mut rules: NamespacePolicy,
     preset: &str,

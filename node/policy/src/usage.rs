@@ -7,10 +7,10 @@ use anneal_statemachine::id::StackId;
 use crate::policy::Policy;
 use crate::violation::Violation;
 
-/// The totals of a namespace.
+/// The number of stacks and resources in a namespace, for comparison with the policy's limits.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
-    /// Includes stacks that are being deleted.
+    /// The number of stacks, including stacks that are being deleted.
     pub stacks: u64,
     /// The resources that the newest revisions declare.
     pub resources: u64,

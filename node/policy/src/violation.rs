@@ -1,4 +1,4 @@
-//! The result of a failed check.
+//! The error that is returned when a request violates a namespace's policy.
 
 use std::fmt;
 
@@ -39,7 +39,7 @@ pub struct Violation {
     pub rule: Rule,
     /// The forbidden item, such as "the type Anneal::Command".
     pub subject: String,
-    /// The flag of `anneal namespace set` that allows the item.
+    /// The `anneal namespace set` flag with which an administrator can allow `subject`.
     pub(crate) remedy: String,
 }
 
@@ -47,15 +47,15 @@ impl Violation {
     /// The code of errors and template problems that report a violation.
     pub const CODE: &'static str = "policy_violation";
 
-    /// Names the resource that declares the forbidden item.
+    /// Appends "which resource NAME uses" to the violation's subject.
     #[must_use]
     pub fn in_resource(self, name: &str) -> Self {
         let subject = format!("{}, which resource {name} uses", self.subject);
         Self { subject, ..self }
     }
 
-    /// Adds to the message that the existing resource `name` needs the forbidden item. Even
-    /// deleting the resource's object would need the item.
+    /// Appends "which the existing resource NAME needs" to the violation's subject. Used when an
+    /// existing object depends on the forbidden item, even for its deletion.
     #[must_use]
     pub fn in_object(self, name: &str) -> Self {
         let subject = format!("{}, which the existing resource {name} needs", self.subject);

@@ -17,8 +17,8 @@ use super::{OverviewCache, SharedCacheEntry, is_nearly_complete};
 struct PrefetchedStack {
     /// Pins the cache entry, so that overviews of other stacks cannot evict the layout.
     _entry: SharedCacheEntry,
-    /// Smallest resource count observed since the prefetch. Resources added beyond this count are
-    /// missing from the layout.
+    /// The stack's smallest resource count since its graph layout was computed. Growth is measured
+    /// from this count, because resources added since then are missing from the layout.
     min_resources: u64,
 }
 

@@ -186,7 +186,8 @@ impl Events for Api {
         let Some(names) = &names else {
             return Ok(Response::new(v1::ListEventsReply::default()));
         };
-        // The parameters of a deleted stack are unknown, so assume that some were hidden.
+        // Physical ids may contain the values of hidden parameters. A deleted stack's parameters
+        // are no longer available, so assume that the stack had hidden parameters.
         let is_hiding =
             !disclosure.shows_derived() && (is_gone || has_hidden_parameters(&self.replica, stack));
         let mut events = Vec::new();

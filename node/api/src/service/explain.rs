@@ -76,7 +76,7 @@ struct Entry {
 }
 
 enum ErrorSource {
-    /// A resource and its current instance.
+    /// Look up the last error of this resource or of its current instance.
     Resource(ResourceId, Option<InstanceId>),
     ReplacedInstance(InstanceId),
 }
@@ -106,7 +106,7 @@ impl PartialExplanation {
 }
 
 impl Entry {
-    /// Builds an entry about the resource that the client asked about.
+    /// Creates an entry that names no resource, and so describes the subject of the request.
     fn new(messages: Vec<v1::CodedMessage>) -> Self {
         Self {
             reason: v1::Reason {
@@ -161,7 +161,8 @@ impl Explainer<'_> {
         entry
     }
 
-    /// Converts a wait reason to a message, with instructions if the object's state is unknown.
+    /// Converts a wait reason to a message. If Anneal cannot determine whether the object exists,
+    /// the message asks the operator to resolve the resource.
     fn message(&self, view: &ResourceView<'_>, wait: &WaitReason) -> Message {
         match (wait, self.state.stack(view.stack)) {
             (WaitReason::OnHold(instance), Some(stack)) => Message::ResolveRequired {
@@ -350,7 +351,8 @@ fn blockers(state: &StateMachine, id: ResourceId, first: Option<ResourceId>) -> 
     named.map(|(_, name, _)| name.to_string()).collect()
 }
 
-/// Returns the most important unsettled dependency. Used when no dependency leads to a failure.
+/// Returns the unsettled dependency that `blocker_priority` ranks first. An explanation names this
+/// dependency if the resource's wait cannot be traced to a failure.
 fn first_blocker(state: &StateMachine, id: ResourceId) -> Option<ResourceId> {
     unsettled_dependencies(state, id).min().map(|(.., id)| id)
 }

@@ -28,8 +28,8 @@ pub(super) struct TerraformFacts {
 }
 
 impl TerraformFacts {
-    /// Reads the stack's parameter values. Returns `None` if they show that the stack uses no
-    /// Terraform provider.
+    /// Loads the stack's parameters, which include the settings of its Terraform providers. Returns
+    /// `None` if no parameter names a provider plugin.
     pub(super) fn read(
         replica: &Replica,
         stack: StackId,

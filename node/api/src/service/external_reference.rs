@@ -8,7 +8,8 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Rows;
 
-/// The event kind reported instead of `created`.
+/// The event kind reported instead of `created` for a resource with `external_id`, whose object
+/// already existed.
 pub(super) const KIND: &str = "found";
 
 /// Returns whether the event records the creation of an `external_id` resource. Returns `false` if

@@ -32,7 +32,8 @@ impl GroupHistory {
         parameters.filter(|_| has_policy || marker.is_some())
     }
 
-    /// Reads the history of `group` from the result of [`Self::source`].
+    /// Reads the scaling and replacement history of `group` from the stack's parameters. `source`
+    /// is their digest, as returned by [`Self::source`].
     pub(super) fn read(
         replica: &Replica,
         source: Option<Digest>,
@@ -51,9 +52,10 @@ impl GroupHistory {
     }
 }
 
-/// Returns whether the template source `fragment` describes a group member that a rolling update
-/// has added. Heat reports the nested stack of such a member as updated, because each later batch
-/// of the rolling update updates it.
+/// Returns whether the group member with the source `fragment` was added by a rolling update.
+///
+/// Heat reports such a member's nested stack as updated instead of created, because each later
+/// batch of the rolling update touches that stack again.
 pub(super) fn is_added_by_rollout(fragment: &str) -> bool {
     fragment.contains(ADDED_BY_ROLLOUT)
         && serde_json::from_str::<serde_json::Value>(fragment)

@@ -53,7 +53,8 @@ struct LevelEntry {
     action: Option<LastAction>,
     /// The hook at which the entry is waiting.
     hook: Option<Hook>,
-    /// Digest of the parameters that store the group's history, from [`GroupHistory::source`].
+    /// Digest of the stack parameters that record whether this resource group was resized or
+    /// replaced. See [`GroupHistory::source`].
     history: Option<Digest>,
 }
 
@@ -229,8 +230,8 @@ fn next_entries(
         let (name, last) = match rest.split_once('/') {
             None => (name.clone(), name.clone()),
             Some(("", _)) => {
-                // Skip internal resources, which are recognized by an empty path segment in their
-                // name.
+                // Skip internal resources. Their names contain an empty path segment, as in
+                // `parent//name`.
                 after = Some(Text::from(format!("{path}/{MAX_CHAR}")));
                 continue;
             }
@@ -240,8 +241,8 @@ fn next_entries(
                 let is_known = state.resource_named(stack, &own).is_some()
                     || state.declared(stack, &own).is_some();
                 if is_known {
-                    // Skip these nested resources. Their parent is a resource itself, so it has
-                    // already been listed.
+                    // Skip all resources nested under `own`. A resource named `own` exists, and its
+                    // entry has already been listed.
                     after = Some(last);
                     continue;
                 }

@@ -31,7 +31,7 @@ pub(super) struct ResourceObject {
     pub(super) sandbox: anneal_provider::Sandbox,
 }
 
-/// A member that may be able to reach an object.
+/// A cluster member on a host where the resource's object may be located.
 pub(super) struct HostMember {
     pub(super) member: u64,
     pub(super) address: String,

@@ -29,7 +29,8 @@ use crate::{access::permit::Permit, status::to_status};
 
 /// Maximum number of snapshots per stack, as in Heat.
 const MAX_SNAPSHOTS: usize = 32;
-/// Maximum length of a snapshot name or a health mark's reason, in characters.
+/// Maximum length, in characters, of a snapshot name or of the reason given when a resource is
+/// marked healthy or unhealthy.
 const MAX_LABEL_CHARS: usize = 255;
 
 type ChangeResult = Result<Response<v1::ChangeReply>, Status>;

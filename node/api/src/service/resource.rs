@@ -48,7 +48,8 @@ pub(crate) struct ResourceSnapshot {
     required_by: Neighbours,
     current: Option<InstanceId>,
     type_name: Option<Text>,
-    /// The definition of the current instance, if the instance only references an external object.
+    /// Digest of the current instance's definition. Set only if the instance references an external
+    /// object instead of managing the object.
     reference_definition: Option<Digest>,
     has_failures: bool,
     /// Log index from which to search for the drift event. Set if the resource has reported drift
@@ -58,7 +59,8 @@ pub(crate) struct ResourceSnapshot {
     /// A replaced instance that must still be deleted. Its wait reason is appended to the
     /// resource's reason.
     blocking_instance: Option<InstanceId>,
-    /// Why the repair of the drift needs approval. Appended after the details of the drift.
+    /// Explains why repairing the resource's drift needs an operator's approval. Shown after the
+    /// description of the drift.
     held_repair: Option<Message>,
 }
 
@@ -466,8 +468,8 @@ impl ResourceSnapshot {
         Ok(())
     }
 
-    /// Appends the reasons that the resource's phase does not reveal: a held repair, and a replaced
-    /// instance that still exists.
+    /// Adds two kinds of outstanding work to the resource's status reason, because its phase shows
+    /// neither: a drift repair that awaits approval, and a replaced instance that awaits deletion.
     fn add_remaining_work(&mut self) {
         let shown = &mut self.resource;
         let details = &mut shown.reason_details;
@@ -497,7 +499,8 @@ impl ResourceSnapshot {
             set_failure(shown, Some(message));
             add_cause(&mut shown.reason, &mut shown.reason_details, message);
             if matches!(message, Message::ActionRestricted { .. }) {
-                // The action was forbidden and never ran, so report the previous action instead.
+                // A restricted action is rejected before it runs. Show the last create or update,
+                // which did complete, as the resource's last action.
                 let completed_action = if shown.updated_ms > 0 {
                     "update"
                 } else {

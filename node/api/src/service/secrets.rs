@@ -23,7 +23,8 @@ use crate::{
 };
 
 const MAX_NAME_BYTES: usize = 128;
-/// Large enough for a certificate chain, and below Linux's limit for an environment variable.
+/// Maximum size of a secret's value. Large enough for a certificate chain, and below Linux's size
+/// limit for an environment variable.
 const MAX_VALUE_BYTES: usize = 64 * 1024;
 /// Limit on all names and values of a namespace, which must fit into a process's environment.
 const MAX_NAMESPACE_BYTES: usize = 256 * 1024;

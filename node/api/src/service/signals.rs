@@ -156,7 +156,8 @@ impl Signals for Api {
         if attribution::current_caller().is_some() {
             return self.signal(request).await;
         }
-        // The token is the only identity that the audit log can record for this caller.
+        // The caller is not signed in and has only a signal token. In the audit log, attribute the
+        // signal to the token's holder and the remote address.
         let line = request.extensions().get::<ConnectionInfo>();
         let holder = Attribution::signal_token(line.and_then(|line| line.addresses.remote_addr()));
         attribution::with_attribution(holder, self.signal(request)).await
@@ -254,7 +255,7 @@ impl Api {
             Permit::from_request(&request)?.check_role(&request.get_ref().namespace)?;
         }
         let mut message = on_leader!(self, request, SignalsClient, send);
-        // When several servers share a token, the suffix after the dot identifies the sender.
+        // Servers that share a token send `TOKEN.ID`, where `ID` identifies the server.
         if let Some((token, id)) = message.token.split_once('.') {
             (message.token, message.id) = (token.to_owned(), id.to_owned());
         }

@@ -23,7 +23,8 @@ use bytes::Bytes;
 use super::Api;
 use crate::access::disclosure::Disclosure;
 
-/// Number of cached summaries at which the cache is cleared. A summary takes about 150 bytes.
+/// The cache of output summaries is cleared when it reaches this many entries. An entry takes about
+/// 150 bytes.
 const MAX_SUMMARIES: usize = 200_000;
 
 /// Summaries of parameter blobs, by digest, so that listing stacks and searching for a backend read
@@ -44,7 +45,7 @@ struct Summary {
     has_sources: bool,
 }
 
-/// A stack whose outputs may be the ones that a submission asks for.
+/// A possible match when looking up the stack whose outputs a submission wants to read.
 struct Candidate {
     id: StackId,
     namespace: String,
@@ -177,7 +178,7 @@ impl Api {
         permitted.collect()
     }
 
-    /// Returns the sources whose outputs differ from those that the stack `id` has read.
+    /// Returns the stacks whose outputs have changed since the stack `id` read them.
     pub(crate) fn changed_sources(&self, id: StackId) -> Vec<v1::ChangedSource> {
         let summary = self.summary(id).filter(|it| it.has_sources);
         let Some((_, values)) = summary.and_then(|_| self.parameter_values(id)) else {

@@ -1,4 +1,5 @@
-//! Derives Heat's per-resource action and status from actions on the whole stack.
+//! Derives the action and status that Heat would report for each resource after a stack-wide
+//! action, such as a check or a suspend.
 
 use anneal_statemachine::{
     command::{Hook, StackAction},
@@ -8,8 +9,8 @@ use anneal_statemachine::{
 
 type ActionAndStatus = (&'static str, &'static str);
 
-/// Returns the action that a healthy resource inherits if the stack's last action was an adopt,
-/// check, suspend, resume or snapshot.
+/// Returns the Heat action and status to show for a healthy resource after an adopt, check,
+/// suspend, resume or snapshot of its stack. Returns `None` after any other stack action.
 pub(super) fn inherited_action(last: Option<LastAction>) -> Option<ActionAndStatus> {
     let LastAction {
         action,
@@ -27,8 +28,9 @@ pub(super) fn inherited_action(last: Option<LastAction>) -> Option<ActionAndStat
     }
 }
 
-/// Adjusts the action of an unsettled resource if the stack's last action was a check, suspend or
-/// resume.
+/// Returns the Heat action and status of an unsettled resource. `own` is the result derived from
+/// the resource alone, which a stack-wide check, suspend or resume may override. For example, an
+/// update during a suspend is shown as `suspend`.
 pub(super) fn during_stack_action(
     last: Option<LastAction>,
     phase: Phase,

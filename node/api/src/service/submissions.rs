@@ -68,8 +68,8 @@ impl Api {
         Ok(Response::new(submit_reply(outcome)))
     }
 
-    /// Commits a submission that has passed the namespace's approval rule. See
-    /// `Submitter::destruction_refusal` for the second argument.
+    /// Commits a submission. The caller must already have checked whether the namespace's policy
+    /// requires a review. For `destruction_refusal`, see `Submitter::destruction_refusal`.
     pub(super) async fn submit_as_leader(
         &self,
         received: ReceivedSubmission,
@@ -273,8 +273,8 @@ impl Api {
         }
         let level = self.replica.read(StateMachine::feature_level);
         if level < Feature::AccessControl.since() {
-            // A leader on an older release would create the stack with the cluster's own
-            // credentials.
+            // Reject the request until the cluster is upgraded. A leader on an older release would
+            // use the cluster's own credentials instead of the user's.
             return Err(to_status(SubmitError::Argument(
                 "the cluster's feature level does not support delegated credentials: upgrade \
                  all members, then run `anneal cluster upgrade`"

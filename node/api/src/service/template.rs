@@ -102,7 +102,8 @@ impl TemplateStream {
             .replica
             .read(|state| Some(state.stack(self.stack)?.row.revision));
         if revision != Some(self.revision) {
-            // Never mix two revisions in the same document.
+            // The stack changed during rendering. Fail, because the document would mix two
+            // revisions.
             return Err(SubmitError::stack_changed());
         }
         self.buffer = text.into();
@@ -141,7 +142,8 @@ impl TemplateStream {
         Ok(())
     }
 
-    /// Renders the template head. Returns `None` if the document is already complete.
+    /// Writes everything except the template's resources to `text`, and returns a renderer for the
+    /// resources. Returns `None` if nothing is left to write, as for a Terraform configuration.
     fn render_head(&mut self, text: &mut String) -> Result<Option<TemplateRenderer>, SubmitError> {
         let now = self.replica.read(|state| {
             let row = state.stack(self.stack)?.row;

@@ -27,7 +27,8 @@ pub(super) fn instance_wait(state: &StateMachine, id: InstanceId) -> Option<Wait
     queued.or_else(|| state.explain_instance(id))
 }
 
-/// Returns whether a wait will not end without an operator, or only if a retry succeeds.
+/// Returns whether the resource has failed or awaits an operator's decision. Only an operator or a
+/// successful retry can end such a wait.
 pub(super) fn is_blocked(wait: &WaitReason) -> bool {
     matches!(
         wait,

@@ -91,7 +91,8 @@ struct EventBatch {
     events: Vec<Event>,
     /// The names of all stacks in scope in that snapshot.
     names: StackNames,
-    /// The snapshot's applied index. Set only if the batch contains all events up to that index.
+    /// The last applied log index at the time the batch was read. `None` if more events up to that
+    /// index remain to be read.
     complete_through: Option<u64>,
 }
 
@@ -171,7 +172,7 @@ pub(crate) async fn start(
     Ok(ReceiverStream::new(stream))
 }
 
-/// The log indexes up to which the history of a scope has been pruned.
+/// The log indexes up to which the events of the watched stacks have been pruned.
 #[derive(Clone, Copy, Default)]
 struct PrunedHistory {
     /// The log index from which the history of all watched stacks is retained, or 0 if none was
@@ -371,7 +372,8 @@ impl WatchTask {
                         complete_through,
                     });
                 }
-                // Only the final event of the stack is retained.
+                // The stack was deleted and only its final event is retained, so the watch cannot
+                // continue without a gap.
                 let text =
                     "the stack and its history were deleted before the watch received all events";
                 return Err(status(Code::OutOfRange, "history_gone", text));
@@ -433,8 +435,9 @@ impl WatchTask {
                  index {after}"
             ));
         }
-        // The log entry at index `removed` removed a stack and its events. Which of the entry's own
-        // events were among them is not recorded, so the cursor must be past the whole entry.
+        // The log entry at index `removed` deleted a stack's history, possibly including events of
+        // that same entry. The watch may therefore have missed events, unless its cursor is already
+        // past the whole entry.
         if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
                 "a stack and its history were removed at index {removed}, before the watch \
@@ -489,7 +492,7 @@ impl WatchTask {
 
     async fn send_event(&mut self, event: &Event) -> Result<(), WatchEnd> {
         let Some(id) = event.stack else { return Ok(()) };
-        // `names` covers all stacks in scope, so an unknown stack is out of scope.
+        // Skip the events of stacks that are not being watched. Every watched stack is in `names`.
         let Some(names) = self.names.get(id) else {
             return Ok(());
         };
@@ -566,8 +569,8 @@ impl WatchTask {
 fn history_start(state: &StateMachine, ids: &[StackId]) -> u64 {
     let begins = |id: &StackId| {
         let row = state.stack(*id)?.row;
-        // Ignore a stack without a name. It was deleted and then briefly restored, and deletions
-        // are detected separately.
+        // Ignore a stack that no longer owns its name. Such a stack was deleted, and a late action
+        // result has briefly restored its row. Deletions are detected separately.
         Some(row.events_from).filter(|from| row.owns_name && *from > id.0)
     };
     ids.iter().filter_map(begins).max().unwrap_or_default()

@@ -99,8 +99,8 @@ impl Api {
             let writes =
                 self.replica
                     .read_at(|state, index| match state.request_outcome(request) {
-                        // A retried request needs no writes, because the state machine returns the
-                        // original outcome.
+                        // This request id was already processed. Propose no writes: the state
+                        // machine recognizes the id and returns the original outcome.
                         Some(_) => Ok(Vec::new()),
                         None => prepare(state, index),
                     });

@@ -1,4 +1,5 @@
-//! Builds the `plan/` copy of a stack's files, and stages its differences from `apply/`.
+//! Prepares `plan/`, the copy of a stack's files in which plans run. After a plan, stages the files
+//! that differ from `apply/`, the copy in which actions run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -75,9 +76,11 @@ impl<'a> Copies<'a> {
         self.storage.mark_destroyed(&self.upload.stack)
     }
 
-    /// Returns the entries of `apply/` that are kept with the new upload, as a map from the new
-    /// path to the old path and the entry. If an apply has modified an uploaded file, the modified
-    /// version is kept until the user uploads different content.
+    /// Returns the entries of `apply/` to carry over to the new upload, as a map from `new path` to
+    /// `(old path, entry)`.
+    ///
+    /// If an apply has modified an uploaded file, the modified version is kept until the user
+    /// uploads different content.
     fn survivors(&self) -> io::Result<BTreeMap<PathBuf, (PathBuf, Entry)>> {
         let mut survivors = BTreeMap::new();
         let Some(previous) = &self.previous else {
@@ -152,7 +155,8 @@ impl<'a> Copies<'a> {
         Ok(manifest.id)
     }
 
-    /// Returns whether the plan left an entry of `apply/` alone, or wrote the same content again.
+    /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from
+    /// `apply/`. A file that was rewritten with the same content and mode counts as equal.
     fn is_inherited(&self, path: &Path, entry: &Entry) -> bool {
         let digest = |top: &Path| {
             let file = tree::open(&top.join(path), self.upload.sandbox).ok()?;

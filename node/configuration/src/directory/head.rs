@@ -14,7 +14,8 @@ pub(crate) struct Pin {
 }
 
 impl Pin {
-    /// Returns `None` if the stack with this head has no working directory.
+    /// Parses the pin from `head`, the JSON of a stack's declaration without its resources. Returns
+    /// `None` if the stack has no working directory.
     pub(crate) fn stored(head: &str) -> Option<Self> {
         serde_json::from_str(head).ok()
     }

@@ -1,7 +1,7 @@
-//! Gives the copies of a stack's files to the Unix user of the stack's namespace.
+//! Makes the namespace's Unix user the owner of a stack's `plan/` and `apply/` directories.
 //!
-//! The user owns each copy, but none of the directories above. The member reads and writes a copy
-//! only with the user's permissions, so a symbolic link in the copy gains the user nothing.
+//! The user does not own their parent directories. The member accesses the files only with that
+//! user's permissions, so the user cannot gain access to other files by planting a symbolic link.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
@@ -23,8 +23,8 @@ pub(super) fn run_as<T>(sandbox: &Sandbox, work: impl FnOnce() -> io::Result<T>)
     sandbox.as_user(work).map_err(io::Error::other)?
 }
 
-/// Creates the top directory of a copy if necessary, and makes the sandbox's user the owner of the
-/// copy.
+/// Creates the directory `top` if necessary, and makes the sandbox's Unix user the owner of the
+/// whole tree.
 pub(super) fn create(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     DirBuilder::new()
         .recursive(true)
@@ -33,7 +33,8 @@ pub(super) fn create(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     assign(top, sandbox)
 }
 
-/// Lets the sandbox's user pass through `path` and its ancestors, `levels` directories in total.
+/// Makes `levels` directories traversable (mode 0711), from `path` upwards, so that the sandbox's
+/// Unix user can reach its files. Does nothing if the sandbox has no user.
 pub(super) fn allow_passage(path: &Path, levels: usize, sandbox: &Sandbox) -> io::Result<()> {
     for directory in path.ancestors().take(levels).filter(|_| sandbox.has_user()) {
         if fs::metadata(directory)?.mode() & 0o777 != TRAVERSABLE {

@@ -9,11 +9,11 @@ use std::time::SystemTime;
 
 use anneal_provider::Sandbox;
 
-/// Temporary name of an entry while it is being written. The entry is placed in the tree's top
-/// directory, because a namespace's Unix user cannot write outside the tree.
+/// Name under which a file is written before being renamed into place. The temporary file lives in
+/// the tree's top directory, because a namespace's Unix user cannot write outside the tree.
 const TEMPORARY: &str = ".anneal-partial";
 
-/// The properties by which a changed entry is recognized.
+/// A directory, symbolic link or file, with the metadata that is compared to detect a change.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Entry {
     Directory,

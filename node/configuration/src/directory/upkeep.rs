@@ -38,7 +38,8 @@ impl WorkingDirectories {
         Storage(namespace.join(directory_name(name)))
     }
 
-    /// Prepares a stack's directory for an action of the stack's newest revision.
+    /// Brings a stack's working directory up to date before an action runs. Installs the files
+    /// staged for the newest revision, and makes the namespace's Unix user their owner.
     ///
     /// # Errors
     ///
@@ -63,8 +64,9 @@ impl WorkingDirectories {
         }
     }
 
-    /// Gives the directories of namespaces whose Unix user has changed to the new user. Plans and
-    /// actions do so themselves, but drift checks do not.
+    /// Makes each namespace's current Unix user the owner of the namespace's working directories.
+    /// Drift checks need this after the user changes, because only plans and actions update the
+    /// owner themselves.
     ///
     /// # Errors
     ///
@@ -217,7 +219,7 @@ fn install_committed(
     })
 }
 
-/// Omits symbolic links.
+/// Lists the directories directly inside `path`, skipping symbolic links.
 fn subdirectories(path: &Path) -> io::Result<Vec<PathBuf>> {
     let mut found = Vec::new();
     for entry in tree::if_exists(fs::read_dir(path))?.into_iter().flatten() {

@@ -1,4 +1,5 @@
-//! Answers a single request for late inputs.
+//! Evaluates the late inputs of one resource or provider. Late inputs are arguments that are
+//! computed at call time instead of being stored, such as ephemeral values.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -32,7 +33,8 @@ use super::{LateInputs, LateSettings};
 use crate::stored::{self, Stored};
 use crate::thread::on_large_stack;
 
-/// The JSON text of each value, by its JSON pointer.
+/// The result of an evaluation: a map from each argument's path, as a JSON pointer, to its
+/// JSON-encoded value.
 pub(super) type Outcome = Result<BTreeMap<String, String>, EvaluationError>;
 
 #[derive(Clone)]
@@ -68,7 +70,8 @@ impl From<SubmitError> for EvaluationError {
 }
 
 impl From<Diagnostics> for EvaluationError {
-    /// Omits the source excerpt, which viewers of the stack's events may not see.
+    /// Formats the errors without source excerpts. The message appears in the stack's events, whose
+    /// readers may not be allowed to see the source.
     fn from(diagnostics: Diagnostics) -> Self {
         let describe = |error: &Diagnostic| {
             let span = error.span.as_ref().map(|span| format!("{span}: "));
@@ -106,11 +109,11 @@ pub(super) struct Evaluation<'a> {
     pub(super) settings: &'a LateSettings,
     pub(super) policy: &'a Policy,
     pub(super) sandbox: &'a Sandbox,
-    /// The ephemeral variables that are in memory.
+    /// The values of the apply's ephemeral variables that this process still has in memory.
     pub(super) variables: InputValues,
 }
 
-/// A loaded configuration with the stack's objects.
+/// Evaluates the expressions of a loaded configuration against the stack's current objects.
 struct Evaluator<'a> {
     context: Context<'a>,
     options: Options,
@@ -288,7 +291,8 @@ impl Evaluator<'_> {
     }
 }
 
-/// Returns the JSON pointer and the JSON text of a value, which must be known.
+/// Encodes `path` as a JSON pointer and `value` as JSON. Returns a transient error if any part of
+/// `value` is still unknown.
 fn entry(
     path: &[String],
     value: &Value,

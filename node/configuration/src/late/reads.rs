@@ -22,11 +22,12 @@ use crate::namespace;
 /// valid for 15 minutes.
 pub(super) const DATA_LIFETIME: Duration = Duration::from_secs(2 * 60);
 
-/// Maximum number of replaced plugins that are kept alive, so that their ephemeral resources stay
-/// open for provider calls that are still running.
+/// Maximum number of old provider plugins that keep running after they are replaced. Provider calls
+/// in progress may still use the ephemeral resources that an old plugin opened.
 const MAX_RETIRED: usize = 4;
 
-/// The results of earlier reads. Dropping this value closes the ephemeral resources, and blocks.
+/// Cached results of data sources and ephemeral resources. Dropping the cache closes the ephemeral
+/// resources, which blocks the thread.
 #[derive(Default)]
 pub(super) struct Reads {
     results: BTreeMap<InstanceAddress, ReadResult>,
@@ -37,9 +38,11 @@ struct ReadResult {
     config: Value,
     value: Value,
     time: Instant,
-    /// The plugins that keep an ephemeral resource open. `None` for a data source.
+    /// The provider plugins that opened this ephemeral resource. Holding the reference keeps the
+    /// resource open. `None` for a data source.
     owner: Option<Arc<Plugins>>,
-    /// Whether a resource has used the value, which must then stay the same for other resources.
+    /// Whether a resource's arguments have used this value. If so, the value is not read again
+    /// during the apply, so that all resources get the same value.
     is_pinned: bool,
 }
 
@@ -87,7 +90,8 @@ impl Reads {
     }
 }
 
-/// The providers of an evaluation. A plugin is configured only if a result cannot be reused.
+/// Serves reads of data sources and ephemeral resources from the `reads` cache. A provider plugin
+/// is configured only on a cache miss.
 pub(super) struct LazyProviders<'a> {
     pub(super) plugins: Arc<Plugins>,
     pub(super) policy: &'a Policy,
@@ -144,7 +148,8 @@ impl LazyProviders<'_> {
     }
 }
 
-/// The response to a request about a managed object, which an evaluation never sends.
+/// Returns an empty response, as a stub for provider calls on managed resources. Evaluating
+/// arguments never makes such calls.
 fn unsupported<T>() -> Response<T> {
     Response {
         value: None,

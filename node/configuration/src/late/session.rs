@@ -1,4 +1,5 @@
-//! Decides how long the evaluated values of an apply are reused.
+//! Caches the ephemeral values and provider credentials that are evaluated during an apply, and
+//! decides when they expire.
 
 use std::collections::BTreeMap;
 use std::time::{Duration, Instant};
@@ -8,7 +9,7 @@ use anneal_proto::peer::v1::LateInputRequest;
 use super::evaluation::Outcome;
 use super::reads::{DATA_LIFETIME, Reads};
 
-/// How long a failure to evaluate a provider's arguments is reused.
+/// How long the error is cached when a provider's arguments fail to evaluate.
 const FAILURE_LIFETIME: Duration = Duration::from_secs(2);
 
 /// Minimum interval between credential renewals triggered by failed provider calls. Most failures
@@ -17,11 +18,12 @@ const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
 pub(super) struct Session {
-    /// Whether the apply has been seen as the stack's current revision.
+    /// Whether this apply is known to be committed. Set once the stack's current revision is found
+    /// to contain the apply's id.
     pub(super) is_committed: bool,
     reads: Reads,
-    /// The evaluated arguments of each provider and their expiry time, keyed by the stored
-    /// description of the provider's late inputs.
+    /// Cache of each provider's evaluated arguments, with the time at which the entry expires. The
+    /// key is `LateInputRequest::provider`, which describes the arguments to evaluate.
     providers: BTreeMap<String, (Outcome, Instant)>,
     used: Option<Instant>,
     renewed: Option<Instant>,
@@ -40,14 +42,16 @@ impl Session {
         }
     }
 
-    /// Evaluates the late arguments of a resource.
+    /// Calls `evaluate` to compute a resource's unstored arguments, such as write-only values, from
+    /// the session's cached reads. Resets the session's idle time.
     pub(super) fn resource(&mut self, evaluate: impl FnOnce(&mut Reads) -> Outcome) -> Outcome {
         let outcome = evaluate(&mut self.reads);
         self.used = Some(Instant::now());
         outcome
     }
 
-    /// Returns the late arguments of a provider, and evaluates them if necessary.
+    /// Returns the provider arguments that are evaluated at call time, such as expiring
+    /// credentials. Calls `evaluate` unless a cached result is still valid.
     pub(super) fn provider(
         &mut self,
         request: &LateInputRequest,
@@ -74,7 +78,8 @@ impl Session {
         outcome
     }
 
-    /// Closes the session if it has been idle for `timeout`, and renews its resources otherwise.
+    /// Closes the session if no evaluation has run for `timeout`. Otherwise, renews the session's
+    /// open ephemeral resources.
     pub(super) fn maintain(&mut self, timeout: Duration) {
         if self.used.is_some_and(|used| used.elapsed() > timeout) {
             self.close();

@@ -18,16 +18,17 @@ pub(crate) struct LateSettings {
     /// A random id for the apply. An apply that defers blocks needs several plans, which all share
     /// this id.
     pub(crate) apply: String,
-    /// Whether the plan has deferred blocks.
+    /// Whether the plan deferred some blocks, so that another plan will continue the same apply.
     pub(crate) continues: bool,
-    /// The member that planned the revision. Engines send their requests to this member.
+    /// The id of the member that planned the revision. Engines ask this member to evaluate the
+    /// arguments that are not stored, such as ephemeral values.
     pub(crate) member: u64,
     /// The names of the ephemeral variables that were set.
     pub(crate) variables: BTreeSet<String>,
     /// The subset of `variables` that the namespace's secrets supply.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(crate) secret_variables: BTreeSet<String>,
-    /// The root module on the member's host.
+    /// The path of the root module's directory on the member's host.
     pub(crate) directory: String,
     pub(crate) cwd: String,
     pub(crate) workspace: String,
@@ -35,7 +36,7 @@ pub(crate) struct LateSettings {
     pub(crate) time: i64,
     /// The directory and the package of each installed module, by its key.
     pub(crate) modules: BTreeMap<String, (String, String)>,
-    /// The selected plugin of each provider, by its address.
+    /// The plugin that the plan selected for each provider, keyed by provider address.
     pub(crate) programs: BTreeMap<String, Json>,
     /// The typed JSON of each `terraform_remote_state`, by its address. Only a plan may read the
     /// outputs of other stacks, with the permissions of its submitter.
@@ -72,9 +73,11 @@ impl LateSettings {
     }
 }
 
-/// Returns whether a new revision must store `LateSettings`. Even if the new declaration has no
-/// late inputs, they may still be used by definitions kept from the old revision (`retains`), or by
-/// objects created with an earlier provider configuration.
+/// Returns whether a new revision must store `LateSettings`, which are needed to evaluate arguments
+/// at call time.
+///
+/// Such arguments can occur in the new declaration, in definitions kept from the old revision (if
+/// `retains` is set), and in the earlier provider configurations of existing objects.
 pub(crate) fn is_needed(new: &ParameterValues, old: &ParameterValues, retains: bool) -> bool {
     new.contains_key(LATE_KEY)
         || (retains && old.contains_key(LATE_KEY))

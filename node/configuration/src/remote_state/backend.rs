@@ -12,10 +12,10 @@ use anneal_hcl_value::Value;
 const DEFAULT_WORKSPACE: &str = "default";
 const DEFAULT_FILE: &str = "terraform.tfstate";
 
-/// The start of the identity of a state in the `local` backend.
+/// Prefix of the identity of a state file in the `local` backend, which has the form `local:PATH`.
 pub(super) const LOCAL_PREFIX: &str = "local:";
 
-/// The state of one workspace in a backend.
+/// The location of a Terraform state: a backend type, its settings and a workspace.
 pub(super) struct Backend<'a> {
     pub(super) kind: &'a str,
     settings: Value,
@@ -43,8 +43,9 @@ impl<'a> Backend<'a> {
         }
     }
 
-    /// Returns the identity, or the reason why the settings do not identify a state. `location` is
-    /// the path of the root module.
+    /// Returns a string that identifies the Terraform state in this backend, built from settings
+    /// such as the bucket and the key. Returns an error message if the settings are insufficient.
+    /// `location` is the path of the root module.
     pub(super) fn identity(&self, location: &Path) -> Result<String, String> {
         let (required, workspace) = (|name| self.required(name), self.workspace);
         let or = |name, default| Ok::<_, String>(self.optional(name)?.unwrap_or(default));
@@ -72,7 +73,8 @@ impl<'a> Backend<'a> {
         Ok(format!("{}:{}@{workspace}", self.kind, join(&parts)))
     }
 
-    /// Returns the identity of the state file at `path`.
+    /// Returns the backend identity of a local state file: `local:` followed by the normalized
+    /// path.
     pub(super) fn local_identity(path: &Path) -> String {
         format!("{LOCAL_PREFIX}{}", normalized(path).display())
     }
@@ -125,7 +127,8 @@ impl<'a> Backend<'a> {
 
     fn remote_workspace(&self) -> Result<String, String> {
         let workspaces = self.settings.get("workspaces");
-        // A data source may give the block as a list with one element.
+        // In a `terraform_remote_state` data source, `workspaces` may be written as `[{ ... }]`
+        // instead of `{ ... }`.
         let workspaces = workspaces.map(|it| it.items().first().unwrap_or(it));
         let name = match (setting(workspaces, "name")?, setting(workspaces, "prefix")?) {
             (Some(name), _) => name.to_owned(),
@@ -188,7 +191,8 @@ fn no_settings() -> Value {
     Value::object::<&str>([])
 }
 
-/// Converts a body to an object, in which the arguments that are not constant are unknown.
+/// Evaluates the body of a backend block to an object. An argument that is not a constant
+/// expression becomes an unknown value.
 fn constants(body: &Body) -> Value {
     let labels = |name: &str| (name == "workspaces").then_some(0);
     let content = body.content(labels, &mut Vec::new());
@@ -213,7 +217,8 @@ fn url_location(url: &str) -> &str {
     &rest[authority.rfind('@').map_or(0, |at| at + 1)..]
 }
 
-/// Removes `.`, and every `..` that follows a name.
+/// Normalizes a path without accessing the file system: `./a/../b` becomes `b`. A leading `..` is
+/// kept.
 fn normalized(path: &Path) -> PathBuf {
     let mut result = PathBuf::new();
     for component in path.components() {

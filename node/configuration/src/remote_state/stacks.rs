@@ -28,12 +28,13 @@ const ANNEAL: &str = "anneal";
 const NAME_THE_STACK: &str =
     "name the stack with backend = \"anneal\" and config = { stack = \"NAME\" }";
 
-/// The stacks that a plan reads.
+/// Reads and caches the outputs of other stacks for a plan's `terraform_remote_state` data sources.
 pub(crate) struct SourceStacks<'a> {
     request: &'a ConfigurationRequest<'a>,
     configuration: &'a v1::Configuration,
     config: &'a Config,
-    /// The root module as expressions see it.
+    /// The path of the root module's directory during the apply. Expressions see this path during
+    /// the plan too.
     root: &'a str,
     /// The stacks read so far, keyed by `NAMESPACE/STACK` or by backend identity.
     read: RefCell<BTreeMap<String, SourceStack>>,
@@ -57,8 +58,9 @@ impl<'a> SourceStacks<'a> {
         }
     }
 
-    /// Returns the result of a `terraform_remote_state` data source. Returns `None` for any other
-    /// data source, and for a local state file that no stack has replaced.
+    /// Reads a `terraform_remote_state` data source from the outputs of the matching stack. Returns
+    /// `None` for other data sources, and if the data source names a local state file that matches
+    /// no stack.
     pub(crate) fn read(&self, request: &ReadRequest) -> Option<Response<Value>> {
         if !request.provider.config.provider.is_builtin() {
             return None;
@@ -179,7 +181,8 @@ impl<'a> SourceStacks<'a> {
         Ok(())
     }
 
-    /// Warns if the state file's directory has its own local state, which this member cannot read.
+    /// Warns if the state file lies in a directory that has its own `.anneal` state. Anneal manages
+    /// that directory without updating the state file, so the file may be out of date.
     fn warn_about_local_state(&self, backend: &Backend<'_>, request: &ReadRequest) {
         let is_embedded = !self.configuration.local_directory.is_empty();
         let has_local_state = |directory: &Path| {
@@ -217,7 +220,8 @@ impl<'a> SourceStacks<'a> {
         records
     }
 
-    /// Returns a digest of the used outputs, which ties an apply to the reviewed values.
+    /// Returns a keyed digest of the outputs that the plan read from other stacks. The apply
+    /// compares this digest to detect outputs that have changed since the preview.
     pub(crate) fn digest(&self, key: &[u8; 32]) -> Vec<u8> {
         let records = self.records().into_iter();
         let records: serde_json::Value = records.map(|(name, it)| (name, it.value)).collect();
@@ -270,7 +274,8 @@ impl<'a> SourceStacks<'a> {
     }
 }
 
-/// Restores the type of an output. The lists and maps of a template become tuples and objects.
+/// Decodes an output's JSON value and converts the value to its recorded Terraform type. Without a
+/// type, as for a template's output, lists become tuples and maps become objects.
 fn typed(output: &OutputValue) -> Option<Value> {
     let value = json::decode(&output.value.to_string()).ok()?;
     let ty = json::decode_type(&output.ty).ok();

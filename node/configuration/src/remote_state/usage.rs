@@ -11,7 +11,7 @@ const TYPE: &str = "terraform_remote_state";
 #[derive(Default)]
 pub(super) struct Usage {
     pub(super) names: BTreeSet<String>,
-    /// Whether an expression uses the outputs without naming one.
+    /// Whether an expression uses the `outputs` object as a whole, instead of a named output.
     pub(super) is_whole: bool,
 }
 
@@ -25,7 +25,8 @@ impl Usage {
         usage
     }
 
-    /// `is_inside` is set within the data source's own block, where `self` refers to the result.
+    /// Records the references to the data source `name` in `body` and its nested blocks. Set
+    /// `is_inside` within the data source's own block, where `self` also refers to the data source.
     fn add_body(&mut self, body: &Body, name: &str, is_inside: bool) {
         let content = body.content(|_| None, &mut Vec::new());
         let is_reference = |it: &&Traversal| match it.root.as_str() {

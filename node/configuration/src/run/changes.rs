@@ -1,4 +1,5 @@
-//! Compiles a plan to a declaration, and to actions on the stored instances.
+//! Compiles a Terraform plan into the stack's new resource definitions and a list of actions on its
+//! instances.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use crate::directory::WorkingDirectory;
 use crate::record::Record;
 use crate::{actions, blocks, document, late, partial_destroy, pin, remote_state, state_import};
 
-/// The declaration and the actions that carry out a plan.
+/// A compiled plan: the stack's new resource definitions, and the actions on its instances.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) compiled: Option<Compiled>,
@@ -23,13 +24,15 @@ pub(super) struct Changes {
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
     pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
-    /// Whether the actions run on this host, in the working directory.
+    /// Whether the actions need the stack's working directory, and so must run on this host.
     pub(super) is_pinned: bool,
 }
 
 impl Run<'_> {
-    /// Returns `None` for a plan that is only displayed. A preview also displays a plan that uses an
-    /// unsupported feature, and warns that the plan cannot be applied.
+    /// Compiles `plan` to the changes to apply, or returns `None` if the plan is only for display.
+    ///
+    /// If compilation fails during a preview, for example on an unsupported feature, adds a warning
+    /// and returns `None`, so that the user still sees the plan.
     pub(super) fn compile_if_possible(
         &self,
         session: &Session<'_>,

@@ -6,13 +6,14 @@ use super::Run;
 use super::changes::Changes;
 
 impl Run<'_> {
-    /// Returns whether this is a destroy that can run in the working directory of the earlier
-    /// applies.
+    /// Returns whether to reuse the stack's working directory instead of staging the uploaded
+    /// files. A destroy reuses the directory, unless the directory was lost.
     pub(super) fn keeps_directory(&self) -> bool {
         self.configuration.destroy && self.directory.lost_on().is_none()
     }
 
-    /// Stages the files that the actions need, and refers to them in the stack's head.
+    /// Stages the files that the apply needs, if the stack is pinned to this host. Records the host
+    /// and the upload id in the new declaration, so that actions can install the files.
     pub(super) fn stage_directory(&self, changes: Option<&mut Changes>) -> Result<(), SubmitError> {
         if self.configuration.destroy && self.configuration.targets.is_empty() {
             self.directory.mark_destroyed()?;

@@ -25,8 +25,9 @@ use crate::data_sources::Results;
 use crate::record::{Record, add};
 use crate::stored::managed_address;
 
-/// Describes a module interior that a plan found unchanged: the digests that must still match for a
-/// later plan to skip it, and the data that such a plan still needs from it.
+/// The cached result for an unchanged module interior, the part of a child module that nothing else
+/// depends on. A later plan may skip the interior if both digests still match, and then uses
+/// `contents` instead of evaluating the interior.
 struct Summary {
     address: ModuleInstance,
     digest: [u8; 32],
@@ -34,22 +35,24 @@ struct Summary {
     contents: Arc<Contents>,
 }
 
-/// The part of a summary that similar module instances share.
+/// The blocks and providers of a skippable part of a module. Stored apart from `Summary`, so that
+/// similar instances of the module can share one copy.
 struct Contents {
-    /// The digest of the blocks and of their edges.
+    /// Digest of the module interior's blocks and the dependency edges between them.
     shape: [u8; 32],
-    /// The blocks that have instances.
+    /// The resource blocks of the module interior that have at least one instance.
     blocks: BTreeSet<ConfigResource>,
     providers: BTreeSet<ProviderInstance>,
     programs: Programs,
 }
 
-/// The results of the earlier attempts at a plan.
+/// State that is carried over when an incremental plan has skipped too much and must be repeated.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) data_sources: Results,
-    /// The `shape` digests of unchanged interiors that are planned anyway, because their dependency
-    /// edges affect the order of deletions.
+    /// Some unchanged module instances must be planned anyway, because their dependencies affect
+    /// the order of deletions. One instance per `Contents::shape` is enough, and this set holds the
+    /// shapes that are already covered.
     represented: BTreeSet<[u8; 32]>,
 }
 
@@ -128,9 +131,9 @@ impl<'a> Run<'a> {
         let (unchanged, mut needed): (Vec<_>, Vec<_>) =
             self.omitted_modules().partition(is_unchanged);
 
-        // Ordering the deletions may need the dependency edges of a skipped interior. The order is
-        // per block, so planning a single interior is enough for all that have the same blocks and
-        // edges.
+        // An unchanged module interior must still be planned if its dependency edges affect the
+        // order of deletions. That order is computed per block, not per instance. Among interiors
+        // with the same blocks and edges (the same `shape`), planning one is therefore enough.
         let earlier = self.progress().map(|it| it.represented.clone());
         let mut represented = earlier.unwrap_or_default();
         let ordered = changes.filter(|_| !unchanged.is_empty());
@@ -154,9 +157,11 @@ impl<'a> Run<'a> {
         Ok(current.map_or_else(Vec::new, |it| summarize(plan, it, &session.programs)))
     }
 
-    /// Returns whether the plan evaluated a block of a skipped interior, whose stored objects were
-    /// not loaded. The resulting values may have selected the wrong provider instance, so the next
-    /// attempt must not reuse this plan's data source results.
+    /// Returns whether the plan evaluated a block that incremental planning meant to skip.
+    ///
+    /// The stored objects of such a block were not loaded, so its values may be wrong, and may have
+    /// selected the wrong provider instance. The next attempt must therefore not reuse this plan's
+    /// data source results.
     fn plans_omitted_block(&self, plan: &Plan) -> bool {
         let omitted = self.omitted_modules();
         let omitted: BTreeMap<_, _> = omitted.map(|(_, it)| (&it.address, &it.contents)).collect();
@@ -166,7 +171,9 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Hashes the plan inputs that the compiler's digest of an interior does not cover.
+    /// Hashes the stack-wide inputs of a plan: the hidden provider parameters, the root path and
+    /// the uploaded paths. The compiler's per-module digest omits these inputs, so this hash must
+    /// also match before part of a module is skipped.
     fn environment(&self, session: &Session<'_>, compiled: &Compiled) -> blake3::Hash {
         let mut hasher = blake3::Hasher::new();
         for parameters in [&session.stored.stack.parameters, &compiled.parameters] {
@@ -177,8 +184,8 @@ impl<'a> Run<'a> {
             }
             add(&mut hasher, &[]);
         }
-        // Include the uploaded paths, because an argument that names an uploaded file pins the
-        // stack to its host.
+        // Hash the uploaded paths too, because they affect the plan: if an argument names an
+        // uploaded file, the stack's actions must run on the host that stores the file.
         add(&mut hasher, self.directory.apply_root.as_bytes());
         for path in self.request.files.keys() {
             add(&mut hasher, path.as_bytes());
@@ -187,8 +194,9 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Returns whether the plan has no moves, imports, deferred blocks or late inputs. These may
-/// involve any instance of the stack, so a plan that has them cannot skip interiors.
+/// Returns whether the plan may skip unchanged parts of child modules. Moves, imports, deferred
+/// blocks and arguments evaluated at call time rule that out, because they may involve any instance
+/// of the stack.
 fn is_regular(plan: &Plan, changes: &Changes) -> bool {
     let mut all = plan.resources.iter().chain(&plan.drift);
     all.all(|it| it.previous_address.is_none() && it.import_id.is_none())

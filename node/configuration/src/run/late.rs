@@ -1,4 +1,5 @@
-//! Records what a member needs to evaluate the late inputs of a plan.
+//! Stores the settings needed to evaluate late inputs during the apply. Late inputs are values that
+//! are not persisted, such as ephemeral values and write-only arguments.
 
 use anneal_hcl_config::{InputValues, Loaded};
 use anneal_hcl_plan::Plan;
@@ -17,7 +18,8 @@ pub(super) fn ephemeral_variables(loaded: &Loaded) -> InputValues {
 }
 
 impl Run<'_> {
-    /// Adds the settings for late inputs to the declaration, if the stack has late inputs.
+    /// Stores `LateSettings` in the new revision's parameters and returns them. Returns `None` if
+    /// the stack has no arguments that are evaluated at call time, such as ephemeral values.
     pub(super) fn store_late(
         &self,
         session: &Session<'_>,

@@ -67,7 +67,8 @@ pub(super) fn add(period: &mut StoredQuietPeriod, occurrence: &Occurrence) {
         summary.count += 1;
         add_example(&mut summary.resources, resource);
     }
-    // The summaries are ordered by their latest event, so the last describes the current state.
+    // Put the updated summary last. Summaries are thus ordered by their latest event, and the last
+    // summary sent reflects the stack's current state.
     period.deferred.push(summary);
 }
 
@@ -76,8 +77,9 @@ pub(super) fn release(period: &mut StoredQuietPeriod, now_ms: u64) -> Vec<Stored
     let mut is_due = false;
     for summary in &period.deferred {
         if !period.notified.contains(&summary.event) {
-            // After a new kind of problem, the next `Converged` event reports a recovery. Forget
-            // the earlier `Converged`, so that the next is not delayed as a repetition.
+            // This event type is new in this period, so notify at once. Also forget that
+            // `Converged` was sent: after a new problem, the next `Converged` reports a recovery,
+            // and must not be delayed as a duplicate.
             period
                 .notified
                 .retain(|event| *event != WebhookEvent::Converged as i32);

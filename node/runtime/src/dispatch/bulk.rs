@@ -9,13 +9,15 @@
 
 use std::time::{Duration, Instant};
 
-/// Consecutive inline actions assigned to one stack before bulk mode starts.
+/// Number of inline actions that one stack must be assigned in a row before the dispatcher switches
+/// to bulk mode, which uses longer engine queues.
 const MIN_CONSECUTIVE_ACTIONS: usize = 1_024;
 /// Bulk mode starts only if no other stack has been assigned work for this long, which keeps queues
 /// short in a busy cluster. A pause of this length in assignments also ends bulk mode.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
-/// Tracks consecutive turns given to one stack. `K` is the stack id.
+/// Detects that one stack has been receiving all assignments, so that its actions can be assigned
+/// in larger batches. `K` is the stack id.
 #[derive(Debug)]
 pub(super) struct BulkMode<K> {
     last_turn: Option<(K, Instant)>,
@@ -34,7 +36,9 @@ impl<K> Default for BulkMode<K> {
 }
 
 impl<K: Copy + PartialEq> BulkMode<K> {
-    /// Records a turn in which `stack` was assigned work, including `inline_actions`.
+    /// Records that `stack` was just assigned work, of which `inline_actions` items need no
+    /// provider call. The running total restarts after a pause, or if another stack was served in
+    /// between.
     pub(super) fn record_turn(&mut self, stack: K, inline_actions: usize, now: Instant) {
         if let Some((previous, at)) = self.last_turn.replace((stack, now)) {
             if previous != stack {

@@ -41,8 +41,8 @@ impl Candidate {
     }
 }
 
-/// Returns the engines that have a live lease and whose host is not being forgotten, sorted by
-/// `EngineRef`.
+/// Returns the engines with a live lease, sorted by `EngineRef`. Skips engines on a host for which
+/// `anneal engine forget` is still in progress.
 pub(super) fn eligible_engines(machine: &StateMachine) -> impl Iterator<Item = EngineView<'_>> {
     machine.engines().filter(|found| {
         found.row.lease == LeaseState::Live && !machine.is_forgetting(&found.row.host)

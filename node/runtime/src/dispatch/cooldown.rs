@@ -9,14 +9,16 @@ use std::time::{Duration, Instant};
 use anneal_statemachine::id::{InstanceId, ResourceId};
 use anneal_statemachine::view::Work;
 
-/// How long work is held back. Gives the leader's view time to catch up, in case stale state caused
-/// the failure.
+/// Delay before rejected or repeatedly declined work is proposed again. The leader may have
+/// selected the work from stale state, and the delay lets that state catch up.
 const COOLDOWN: Duration = Duration::from_millis(500);
-/// A second decline within this window starts a cooldown. A single decline is usually caused by a
-/// changed dependency and does not recur.
+/// If engines decline an instance's assignment twice within this period, its work is delayed by
+/// `COOLDOWN`. The first decline causes no delay, because its usual cause is a dependency that has
+/// just changed.
 const REPEAT_DECLINE_WINDOW: Duration = Duration::from_secs(5);
 
-/// Active cooldowns and recent declines.
+/// Tracks the work that must not be proposed again yet, and when an engine last declined an
+/// assignment for each instance.
 #[derive(Debug, Default)]
 pub(super) struct Cooldowns {
     until: BTreeMap<Work, Instant>,
@@ -57,7 +59,8 @@ impl Cooldowns {
         self.until.values().min().copied()
     }
 
-    /// Removes expired cooldowns and old declines.
+    /// Removes expired cooldowns, and forgets assignments that were declined more than
+    /// `REPEAT_DECLINE_WINDOW` ago.
     pub(super) fn remove_expired(&mut self, now: Instant) {
         self.until.retain(|_, until| *until > now);
         self.declined

@@ -104,8 +104,9 @@ fn suspending_stacks(replica: &Replica) -> BTreeSet<StackId> {
     })
 }
 
-/// Returns whether an event may resolve a deferred value or let a scaling signal take effect.
-/// Failures count because scaling policies also act in a stack that is blocked by a failure.
+/// Returns whether an event of this kind may change which resources the stack should contain, by
+/// making an attribute known or by letting a scaling signal take effect. Failures count, because
+/// scaling policies also act in a stack that is blocked by a failure.
 fn may_trigger_expansion(kind: EventKind) -> bool {
     matches!(
         kind,

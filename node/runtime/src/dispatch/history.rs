@@ -45,7 +45,8 @@ const EVENT_OVERHEAD: u64 = 64;
 /// Minimum interval between passes, so that many small additions are handled together.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
-/// History added to each stack since the stack was last examined.
+/// Tracks the events and revisions added to each stack since its history was last checked against
+/// the retention limits.
 #[derive(Default)]
 struct HistoryGrowth {
     events: BTreeMap<StackId, u64>,

@@ -27,12 +27,13 @@ impl LoadKind {
 /// Fixed-point scale for utilization, so that engines can be compared by integer value.
 const UTILIZATION_SCALE: u64 = 1 << 20;
 
-/// Maximum number of waiting calls per engine that do not count against its capacity. The number is
-/// limited because each waiting call still needs a task, a lease and a row.
+/// Maximum number of idle provider calls that an engine may have in addition to its capacity. The
+/// limit exists because an idle call still needs a task, a lease and a database row.
 const MAX_WAITING_CALLS: u32 = 4_096;
 
-/// Number of inline actions that all engines together may have in flight in bulk mode. Enough for
-/// full log entries, and about a tenth of a second of work.
+/// Cluster-wide limit on inline actions in flight in bulk mode, where a large stack runs alone with
+/// long engine queues. The limit is enough to fill log entries, and amounts to about 100 ms of
+/// work.
 const BULK_ACTIONS: u32 = 1_536;
 
 /// Capacity and current load of one engine.
@@ -45,12 +46,14 @@ struct EngineLoad {
     /// Number of calls that are idle while they wait, as last reported by the engine. These do not
     /// occupy a slot.
     waiting: u32,
-    /// Number of calls assigned since the engine last reported `waiting`.
+    /// Number of provider calls assigned since the engine last reported its idle calls (`waiting`).
+    /// That report cannot include these calls, so they count as busy.
     calls_since_report: u32,
     /// Number of assigned inline actions.
     inline: u32,
     window: Window,
-    /// The engine's share of [`BULK_ACTIONS`] in bulk mode, and otherwise zero.
+    /// Number of inline actions that the engine may have in flight in bulk mode: its share of
+    /// [`BULK_ACTIONS`]. Zero outside bulk mode.
     bulk_window: u32,
 }
 
@@ -63,9 +66,11 @@ impl EngineLoad {
         }
     }
 
-    /// Returns the number of calls that occupy a slot. The reported waiting calls may all have
-    /// finished by now, so calls assigned since that report always count as busy. This prevents the
-    /// engine from being overloaded.
+    /// Returns the number of provider calls that count against the engine's capacity: the assigned
+    /// calls minus those that the engine reported as idle.
+    ///
+    /// The report may be outdated, because the idle calls may have finished since. To avoid
+    /// overloading the engine, calls assigned after the report always count.
     fn busy(&self) -> u32 {
         match self.waiting {
             0 => self.calls,
@@ -106,7 +111,7 @@ pub struct EngineLoads<E> {
     /// Load of engines that currently accept no work. An engine that is briefly unreachable keeps
     /// running its assignments.
     unavailable: BTreeMap<E, EngineLoad>,
-    /// Engines with free capacity, least loaded first.
+    /// Engines that can take another provider call, as `(utilization, engine)`, least loaded first.
     calls: BTreeSet<(u64, E)>,
     inline: BTreeSet<(u64, E)>,
     is_bulk: bool,
@@ -213,7 +218,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
         });
     }
 
-    /// Records how many of the engine's calls are only waiting.
+    /// Records how many of the engine's provider calls are idle. Up to `MAX_WAITING_CALLS` idle
+    /// calls do not count against the engine's capacity.
     pub fn set_waiting_calls(&mut self, engine: E, waiting: u32) {
         self.change(engine, LoadKind::Call, |load| {
             load.waiting = waiting.min(MAX_WAITING_CALLS);
@@ -225,8 +231,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
     /// congestion window.
     pub fn record_round_trip(&mut self, engine: E, round_trip: Duration, now: Instant) {
         self.change(engine, LoadKind::Inline, |load| {
-            // Ignore samples taken with the long queues of bulk mode, which would distort the
-            // estimate of the base round-trip time.
+            // Ignore the sample if bulk mode has lengthened the engine's queue. Time spent in that
+            // queue would inflate the estimate of the base round-trip time.
             if load.bulk_window <= load.window.size() {
                 load.window.record_rtt(round_trip, now);
             }

@@ -7,7 +7,8 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-/// Stacks that missed their turn, longest waiting first.
+/// Stacks that had ready work but were skipped because all engines were full, longest waiting
+/// first.
 #[derive(Debug)]
 pub(super) struct OverdueQueue<K> {
     queue: VecDeque<K>,

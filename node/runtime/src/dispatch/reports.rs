@@ -70,7 +70,8 @@ pub(super) async fn run(
     }
 }
 
-/// The results for one log entry, and the batches to acknowledge afterwards.
+/// The action results to commit in one log entry. `acks` identifies the batches in which the
+/// engines sent them, which are acknowledged once the entry is applied.
 struct ReportEntry {
     items: Vec<ReportItem>,
     acks: Vec<(EngineRef, u64)>,
@@ -104,8 +105,8 @@ impl ReportEntry {
             self.bytes += report.len();
             match decode_report(report) {
                 Ok(item) => self.items.push(item),
-                // Resending cannot fix a malformed result. The action stays in flight until its
-                // engine expires.
+                // Drop the result but still acknowledge its batch, because resending cannot fix a
+                // malformed result. The action stays in flight until its engine's lease expires.
                 Err(error) => {
                     anneal_telemetry::error!(engine = %batch.engine, %error, "failed to decode action result");
                 }

@@ -52,14 +52,15 @@ impl<K: Ord + Copy> RoundRobin<K> {
         }
     }
 
-    /// Returns the credit for a stack that is served out of turn. The round-robin position does not
-    /// change.
+    /// Returns how many items a stack may take when served outside the round-robin order. Does not
+    /// advance the round-robin position.
     pub fn out_of_turn(&mut self, key: K) -> i64 {
         let deficit = self.deficits.remove(&key).unwrap_or(0);
         (QUANTUM_ITEMS - deficit).max(1)
     }
 
-    /// Records how many items a stack took. Items beyond `credit` become a deficit.
+    /// Records that a stack was assigned `items` work items in a turn that allowed `credit`. Any
+    /// excess is deducted from the stack's later turns.
     pub fn charge(&mut self, key: K, credit: i64, items: i64) {
         if items > credit {
             self.deficits.insert(key, items - credit);

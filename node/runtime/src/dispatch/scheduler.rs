@@ -115,7 +115,7 @@ impl Scheduler {
                 None => self.selector.on_outcome(&picked, false),
             }
         }
-        // Some assignments may have completed before this outcome arrived.
+        // Stop tracking assignments that completed before the outcome of their proposal arrived.
         for (instance, token) in accepted {
             if !is_assignment_active(machine, instance, token) {
                 self.untrack(instance);
@@ -127,8 +127,8 @@ impl Scheduler {
     fn track(&mut self, instance: InstanceId, mut tracked: TrackedAssignment) {
         if let Some(key) = tracked.chunk_key() {
             let remaining = self.chunk_calls.entry(key).or_default();
-            // Normally only a chunk's first call counts as engine load. If the state machine
-            // rejected that call, count this call instead.
+            // The calls of a chunk run sequentially, so only the first counts as engine load. If
+            // the state machine rejected the first call, count this call instead.
             if remaining.is_empty() && !tracked.counts_as_load {
                 self.selector.add_load(tracked.engine, tracked.load_kind);
                 tracked.counts_as_load = true;
@@ -196,7 +196,8 @@ impl Scheduler {
         }
     }
 
-    /// Records how many of an engine's calls are only waiting.
+    /// Records how many of the engine's provider calls are idle. Idle calls do not count against
+    /// the engine's capacity.
     pub fn set_waiting_calls(&mut self, engine: EngineRef, waiting: u32) {
         self.selector.set_waiting_calls(engine, waiting);
     }

@@ -39,14 +39,14 @@ const MAX_BULK_ITEMS: usize = 768;
 /// Maximum number of steps in a chunk, which is a sequence of dependent actions assigned to one
 /// engine. If the engine dies, every step has to be probed individually.
 pub const MAX_CHUNK_STEPS: usize = 64;
-/// Maximum number of items skipped for lack of an engine before a stack's turn ends. The next turn
-/// resumes from that position.
+/// The selector moves on to the next stack after skipping this many work items that no engine can
+/// take. The stack's next turn resumes after the skipped items.
 const MAX_SKIPPED_PER_TURN: usize = 256;
 /// Maximum number of items skipped across all stacks before a selection ends. This bounds how long
 /// the state lock is held. The next selection resumes with the next stack.
 const MAX_SKIPPED_PER_SELECTION: usize = 1_024;
-/// Maximum number of dependents that a resource may have for them to join its chunk. With more,
-/// spreading them across engines is faster.
+/// If a resource has more dependents than this, they are not added to its chunk. A chunk runs
+/// sequentially on one engine, so spreading that many dependents across engines is faster.
 const MAX_CHUNK_FAN_OUT: usize = MAX_CHUNK_STEPS;
 /// While a small stack is active, other stacks are each limited to `1 / CONTENDED_SHARE_DIVISOR` of
 /// the total inline capacity. This bounds the queue that the small stack waits behind.
@@ -81,7 +81,8 @@ pub struct Selector {
     /// Work that has been proposed but whose outcome is not yet known.
     pending: HashSet<Work>,
     pending_per_stack: BTreeMap<StackId, u64>,
-    /// The position at which each stack's last turn ended.
+    /// For each stack, the work item at which its last turn ended. The stack's next turn resumes
+    /// after that item.
     cursors: BTreeMap<StackId, Work>,
     stripes: BTreeMap<StackId, stripes::Stripes>,
     profiles: HashMap<Text, TypeProfile>,
@@ -123,9 +124,9 @@ impl Selector {
     pub fn declare(&mut self, schema: &TypeSchema) {
         self.rates.declare(&schema.name, schema.limits);
         let (name, mut profile) = type_profile(schema);
-        // Never group the updates of a worker type into a chunk. If the engine is lost, every step
-        // of the chunk is probed, and a worker's probe may report no differences even though the
-        // update never started.
+        // Assign the updates of a type implemented by an external worker individually, not as a
+        // chunk. If an engine dies, every update in its chunk is probed. A worker's probe may
+        // report no differences for an update that never started, which would skip that update.
         profile.forms_chains = false;
         self.profiles.insert(name, profile);
     }
@@ -164,7 +165,8 @@ impl Selector {
         self.loads.remove(engine, load_kind);
     }
 
-    /// Records how many of the engine's calls are only waiting.
+    /// Records how many of the engine's provider calls are idle. Idle calls do not count against
+    /// the engine's capacity.
     pub fn set_waiting_calls(&mut self, engine: EngineRef, waiting: u32) {
         self.loads.set_waiting_calls(engine, waiting);
     }
@@ -235,7 +237,8 @@ impl Selector {
         batch.picked
     }
 
-    /// Sizes the engines' queues for the current mode, and returns the maximum size of a batch.
+    /// Turns bulk mode on or off, and returns the maximum batch size. Bulk mode uses longer engine
+    /// queues and larger batches while a large stack runs alone.
     fn update_bulk_mode(&mut self, now: Instant) -> usize {
         let is_bulk = self.bulk.is_active(now);
         self.loads.set_bulk(is_bulk);
@@ -339,7 +342,8 @@ impl Selector {
         let mut last_taken = None;
         let from = self.cursors.get(&stack).copied();
         let beyond = ctx.machine.ready_after(stack, ctx.now_ms, from);
-        // Wrap around once: work before the cursor comes last.
+        // Visit the ready work after the stack's cursor first, then wrap around and visit the work
+        // from the start up to the cursor.
         let around = ctx.machine.ready_in(stack, ctx.now_ms);
         let around = around.take_while(|work| from.is_some_and(|from| *work <= from));
         let mut all = beyond.chain(around);
@@ -357,8 +361,9 @@ impl Selector {
             last_seen = Some(work);
             let taken = self.select_work(ctx, work, &policy, batch);
             if taken == 0 {
-                // At the first item that cannot be assigned, end the turn if no engine has capacity
-                // for the stack. Usually this turn has just taken the last free slot.
+                // An item usually fails to be assigned because this turn has just filled the last
+                // engine. Check for that on the first failure, and if no engine has capacity for
+                // the stack, end the turn instead of trying every remaining item.
                 if skipped == 0 && !self.has_capacity_for_stack(ctx, stack, batch) {
                     break true;
                 }
@@ -432,8 +437,9 @@ impl Selector {
             return 0;
         };
         view.labels.extend(policy.pool_label.clone());
-        // Do not form chunks if the namespace limits concurrent actions, because every step of a
-        // chunk counts as running, even while it waits.
+        // A chunk assigns several dependent actions at once, and each counts as running even while
+        // it waits for the previous action. Do not form chunks if the namespace limits the number
+        // of running actions.
         view.chunkable &= policy.free_slots.is_none();
         if view.not_before_ms > ctx.now_ms {
             return 0;
@@ -540,7 +546,8 @@ struct Batch {
     limit: usize,
     chunks: u32,
     skipped: usize,
-    /// Maximum number of inline actions per stack while a small stack is active.
+    /// Maximum number of inline actions that each large stack may have in flight while a small
+    /// stack is active. Keeps the small stack from waiting behind long queues.
     share: u64,
     /// The kinds of load for which no engine had capacity during the current stack's turn.
     starved: BTreeSet<LoadKind>,

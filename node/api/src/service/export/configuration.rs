@@ -22,7 +22,8 @@ struct ExportedInstance {
     id: InstanceId,
     name: Text,
     type_name: Text,
-    /// `None` if the resource has been removed from the configuration.
+    /// Digest of the resource's source fragment, or `None` if the resource has been removed from
+    /// the configuration.
     fragment: Option<Digest>,
     is_deposed: bool,
     is_tainted: bool,

@@ -13,7 +13,8 @@ use serde_json::{Map, Value};
 /// Attributes of a deployment that Anneal maintains, as opposed to the outputs of the agent.
 const DEPLOYMENT_INTERNALS: [&str; 3] = ["deployments", "signal_token", "show"];
 
-/// Returns the resource data of an instance. The result contains secrets.
+/// Builds the `resource_data` field of Heat's export format for an instance. The result contains
+/// secrets, such as a generated private key.
 pub(super) fn read(
     rows: &Rows<'_>,
     registry: &Registry,

@@ -46,7 +46,9 @@ impl Redactor {
             || (predates_history && loaded.secrets.len() > 0)
     }
 
-    /// Restricts a request for the log of `instance` to whole lines after a signed cursor.
+    /// Rewrites a log request so that the caller cannot split a secret across responses to evade
+    /// masking. The response will consist of whole lines, and a start cursor is ignored unless this
+    /// process signed the cursor.
     ///
     /// # Errors
     ///
@@ -73,7 +75,8 @@ impl Redactor {
         Ok(())
     }
 
-    /// Redacts the response to a request that [`Self::logs_request`] has restricted.
+    /// Masks the secrets in a log response, and signs its end cursor. [`Self::logs_request`]
+    /// verifies that signature when the client requests more output.
     pub(in crate::service) fn logs_reply(&self, instance: InstanceId, reply: &mut v1::LogsReply) {
         self.text(&mut reply.text);
         reply.end = format!("{}.{}", reply.end, signature(instance, &reply.end));

@@ -53,10 +53,12 @@ const REVISIONS: usize = 100;
 /// Number of dependency edges that are always followed for each resource, even after the batch has
 /// used up its `BATCH_EDGES`.
 const MIN_EDGES: usize = 16;
-/// Additional dependency edges followed per batch, such as a page of resources. Edges are visited
-/// under the state lock, and each can cost a read of attributes.
+/// Number of dependency edges, beyond `MIN_EDGES` per resource, that are followed to collect
+/// secrets for one batch, such as a page of resources. Limited because edges are visited under the
+/// state lock, and each can require reading attributes.
 const BATCH_EDGES: usize = 2_000;
-/// Number of secrets after which a stream clears its set and reloads, to bound memory use.
+/// Bounds the memory of a streaming response. Once its redactor has collected more secrets than
+/// this, they are dropped before the next batch and loaded again as needed.
 const STREAM_SECRETS: usize = 50_000;
 
 /// Finds and masks the secrets of one stack.
@@ -79,7 +81,8 @@ struct Loaded {
     has_parameters: bool,
     /// Whether a row could not be read, in which case `secrets` may be incomplete.
     has_failed: bool,
-    /// The newest visited instance whose type generates a secret.
+    /// Among the instances loaded so far, the newest whose type generates a secret. The logs of an
+    /// older instance may contain a previous value of that secret, which can no longer be masked.
     newest_generator: Option<InstanceId>,
     batch: Batch,
 }
@@ -92,7 +95,8 @@ struct Batch {
     /// How far back secrets are known: the oldest of `revisions`, and its time in Unix
     /// milliseconds. `None` if `revisions` goes back to the stack's first revision.
     horizon: Option<(Revision, u64)>,
-    /// Digests of the template heads of `revisions` that have not been read yet.
+    /// Digests of the template heads of `revisions` that still have to be scanned for secrets. A
+    /// head is a template without its resources.
     unread_heads: Vec<Digest>,
     /// Top-level resources whose nested templates were scanned.
     scanned: HashSet<String>,
@@ -124,8 +128,8 @@ impl Api {
 }
 
 impl Redactor {
-    /// Picks up changes to the stack and resets the budget of dependency edges. Streams call this
-    /// between batches.
+    /// Prepares to redact the next batch of a streamed response. Reloads the stack's revisions, and
+    /// resets the limit on the dependency edges followed to collect secrets.
     pub(super) fn start_batch(&self) {
         if self.loaded.borrow().secrets.len() > STREAM_SECRETS {
             self.loaded.take();

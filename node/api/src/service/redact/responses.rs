@@ -82,7 +82,7 @@ impl Redactor {
         redact(message, |text| self.text(text));
     }
 
-    /// Redacts the details of a resource's reason, and renders the reason from them.
+    /// Masks the secrets in `details`, and rebuilds the resource's `reason` text from the result.
     fn reason(&self, reason: &mut String, details: &mut [v1::CodedMessage]) {
         details.iter_mut().for_each(|it| self.message(it));
         *reason = resource_reason(details);

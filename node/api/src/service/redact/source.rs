@@ -18,7 +18,8 @@ use crate::service::mask::MASK;
 
 /// Functions whose argument is a name rather than a value.
 const REFERENCES: [&str; 5] = ["get_param", "get_attr", "get_resource", "Ref", "Fn::GetAtt"];
-/// Functions whose arguments have the same keys as their result.
+/// Template functions that select or merge their arguments. A map key in an argument is therefore
+/// also a key of the result.
 const COMBINING: [&str; 3] = ["if", "list_concat", "map_merge"];
 const GET_FILE: &str = "get_file";
 /// Every template contains one of these strings, as part of its version key.
@@ -37,12 +38,14 @@ pub(super) struct SourceScanner {
     hidden: BTreeSet<String>,
     /// Entries of `resource_registry`.
     aliases: BTreeSet<(String, String)>,
-    /// Entries of `parameter_defaults` that are not known to be hidden yet.
+    /// Entries of the environment's `parameter_defaults`, as `(name, value)`. A value becomes a
+    /// secret if a template that is scanned later marks the parameter as hidden.
     defaults: Vec<(String, Value)>,
     /// Files that are read with `get_file` in a place where a secret is expected.
     secret_files: BTreeSet<String>,
     scanned_files: HashSet<(String, blake3::Hash)>,
-    /// Loaded only for responses that contain source.
+    /// The known properties of worker and Terraform types. Loaded only if the response contains
+    /// template source.
     pub(super) external_types: Option<ExternalTypes>,
 }
 
@@ -295,9 +298,9 @@ impl Masking<'_> {
                 }
             }
         }
-        // Mask both kinds of keys here, but add only the values of hidden parameters to the secrets
-        // that are masked in other text. Secret properties such as HTTP headers also hold ordinary
-        // strings.
+        // Mask the values of hidden parameters and of secret properties. Only the former are also
+        // searched for in other text (`collect` is `true`), because a secret property such as a map
+        // of HTTP headers contains ordinary strings too.
         self.keys(properties, &hidden_keys, true);
         self.keys(properties, &secret_keys, false);
         for name in terraform_types {
@@ -341,8 +344,8 @@ impl Masking<'_> {
                     self.keys(item, keys, collect);
                 }
             }
-            // Skip inline templates, where the same keys name parameter declarations. `walk`
-            // handles those.
+            // Skip a template that is embedded in a property. Inside a template, `keys` would match
+            // parameter declarations instead of values. `walk` masks embedded templates separately.
             Value::Object(entries) if entries.contains_key(VERSION_KEYS[0]) => {}
             Value::Object(entries) => {
                 for (key, inner) in entries {

@@ -1,8 +1,8 @@
 //! Applies an approved plan at most once.
 //!
-//! The review first moves to `applying`, which excludes a rejection and fixes the request id of the
-//! submission. After a failover, a repeated apply uses that id again, and the state machine
-//! deduplicates the submission.
+//! Before the plan is submitted, the review moves to the `applying` state and stores the request id
+//! to use. From then on, the review cannot be rejected. An apply that is retried after a failover
+//! reuses the stored id, so the state machine detects the duplicate.
 
 use anneal_planner::submit::{AUTHOR_LIMIT, ReceivedSubmission, request_id};
 use anneal_proto::v1::{self, ReviewState};
@@ -51,7 +51,8 @@ impl Api {
             warnings: Vec::new(),
             ..*reply
         });
-        // If this write is lost, the review stays `applying`, which is safe to apply again.
+        // Only log a failure. The review then stays in the `applying` state, and a repeated apply
+        // is deduplicated by its request id.
         if let Err(error) = self.update_review(&mut entry, None).await {
             anneal_telemetry::debug!(id = %entry.review.id, %error, "cannot close the review");
         }
@@ -79,7 +80,8 @@ impl Api {
     }
 }
 
-/// Returns the state that follows a submission, or `None` if the change may yet be committed.
+/// Returns the review's new state after its plan was submitted. Returns `None` if the outcome is
+/// unknown, for example after an `Unavailable` error.
 fn state_after(error: Option<&Status>, is_first_attempt: bool) -> Option<ReviewState> {
     match error {
         None => Some(ReviewState::Applied),

@@ -27,7 +27,8 @@ const ID_DIGITS: usize = 16;
 struct Planned {
     /// The redacted plan.
     plan: v1::ReviewedPlan,
-    /// The plan record of a Terraform configuration.
+    /// For a Terraform configuration, the encoded record of the planned changes. The apply plans
+    /// again and checks the result against this record.
     record: Vec<u8>,
     stack_id: u64,
     is_destructive: bool,

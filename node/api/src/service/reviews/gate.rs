@@ -19,7 +19,8 @@ use crate::{
     status::to_status,
 };
 
-/// Maximum number of plans for a submission whose stack keeps changing.
+/// Maximum number of attempts to plan and apply an unreviewed submission. An attempt is repeated if
+/// a concurrent change to the stack makes the plan stale.
 const MAX_ATTEMPTS: u32 = 5;
 
 /// A request that changes objects without a plan.
@@ -175,8 +176,8 @@ impl Api {
         let (permit, message) = (Permit::from_request(request)?, request.get_ref());
         let namespace = anneal_planner::submit::namespace(&message.namespace).map_err(to_status)?;
         let imports = matches!(&message.verdict, Some(v1::resolve_request::Verdict::Present(id)) if !id.is_empty());
-        // A caller without access to the namespace passes here, because the ordinary permission
-        // check rejects that caller.
+        // Return `Ok` for a caller without access to the namespace. The request's ordinary
+        // permission check rejects that caller separately.
         if !imports
             || !permit.covers(namespace)
             || permit.caller.has_role(Role::Admin, Some(namespace))
@@ -260,7 +261,8 @@ impl Api {
     }
 }
 
-/// Returns whether the client expects a particular state of the stack.
+/// Returns whether the submission is conditional on the stack's state: it names a plan id or a base
+/// revision, or requires that the stack does not exist yet.
 fn is_pinned(header: &v1::SubmitHeader) -> bool {
     header.plan_id.is_some() || header.base_revision.is_some() || header.verb() == v1::Verb::Create
 }

@@ -171,7 +171,8 @@ impl Api {
         }
     }
 
-    /// Moves a review to the state that `decision` returns. A repeated request changes nothing.
+    /// Records a decision on a review, such as an approval. The `decision` callback returns the
+    /// review's new state. Retrying the same request has no further effect.
     async fn decide(
         &self,
         message: v1::DecideReviewRequest,

@@ -55,7 +55,8 @@ pub(super) fn deletes_stack(header: &v1::SubmitHeader) -> bool {
         || configuration.is_some_and(|it| it.destroy && it.targets.is_empty())
 }
 
-/// Returns whether the plan may destroy or forget an object, or lets a later action do so.
+/// Returns whether the plan may destroy an object or stop managing an object. Removing an object's
+/// deletion protection counts too, because a later action could then destroy the object.
 pub(super) fn is_destructive(header: &v1::SubmitHeader, plan: &v1::ReviewedPlan) -> bool {
     let mut warnings = plan.summary.iter().flat_map(|it| &it.warnings);
     deletes_stack(header)
@@ -63,7 +64,8 @@ pub(super) fn is_destructive(header: &v1::SubmitHeader, plan: &v1::ReviewedPlan)
         || warnings.any(|it| it.code == ProblemCode::GuardRemoved.as_str())
 }
 
-/// Returns whether the submission's options allow deletions that no plan lists.
+/// Returns whether the submission changes the stack's options in a way that permits later,
+/// unreviewed deletions, for example by turning off `protect`.
 pub(super) fn weakens_stack(header: &v1::SubmitHeader, stack: Option<&CurrentStack>) -> bool {
     let new = header.options.unwrap_or_default();
     let old = stack.map(|it| it.options.clone()).unwrap_or_default();
@@ -106,7 +108,8 @@ pub(super) fn counts(plan: &v1::ReviewedPlan) -> String {
     }
 }
 
-/// Lists the settings of a submission that the planned actions do not reveal.
+/// Formats the options of a submission, such as its timeout and failure policy, for reviewers.
+/// These options do not appear in the list of planned actions.
 pub(super) fn settings(header: &v1::SubmitHeader) -> Vec<String> {
     let options = header.options.unwrap_or_default();
     let duration = |ms| humantime::format_duration(Duration::from_millis(ms)).to_string();

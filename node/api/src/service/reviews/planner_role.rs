@@ -48,7 +48,8 @@ impl Api {
         Ok(problems)
     }
 
-    /// Rejects the requests that would give a planner access to secrets or to the member's host.
+    /// If the caller may only plan, rejects a submission that could reveal secrets or give access
+    /// to the member's host. Operators are not restricted.
     pub(super) fn check_planner(&self, received: &ReceivedSubmission) -> Result<(), Status> {
         let header = &received.header;
         if !is_plan_only(header) {

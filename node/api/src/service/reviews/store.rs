@@ -28,12 +28,13 @@ const MAX_OPEN: usize = 100;
 /// Number of closed reviews that a namespace retains. The audit log has the older decisions.
 const MAX_CLOSED: usize = 100;
 
-/// A review as of one read.
+/// A snapshot of a stored review, with the record version that a later write must match.
 pub(super) struct Entry {
     /// The review, with its state updated if it has expired or its stack has changed since
     /// planning.
     pub(super) review: v1::Review,
-    /// The other stored fields; `stored.review` is unset.
+    /// The rest of the stored record. `stored.review` is `None`, because its value was moved to
+    /// `review`.
     pub(super) stored: v1::StoredReview,
     /// The record's version, or 0 for a new review.
     pub(super) version: u64,
@@ -105,7 +106,8 @@ impl Entry {
         state.record(key.kind, &key.namespace, &key.name)
     }
 
-    /// Returns the writes that store the entry. Closing a review discards its inputs.
+    /// Returns the record writes that store this review. If the review is closed, they also delete
+    /// the separate record that holds its plan and inputs.
     fn writes(&self) -> Vec<RecordWrite> {
         let stored = v1::StoredReview {
             review: Some(self.review.clone()),
@@ -245,8 +247,8 @@ impl Api {
         Ok(())
     }
 
-    /// Discards the inputs of stale and expired reviews. A failure is only logged, because the next
-    /// call repeats the cleanup.
+    /// Closes stale and expired reviews, and deletes their stored plans and inputs. A failure is
+    /// only logged, because the next call repeats the cleanup.
     pub(super) async fn clean_up_reviews(&self, namespace: &str) {
         let writes = self.replica.read(|state| cleanup(state, namespace));
         if !writes.is_empty()

@@ -280,8 +280,9 @@ impl Api {
         stack.reason = stack_reason(&stack.reason_details);
     }
 
-    /// Returns the stack's first failed deletion with the provider's error. A storage error yields
-    /// `None`, because the stack's reason is still true without the error.
+    /// Returns the stack's first failed deletion and the provider's error message. Returns `None`
+    /// if storage cannot be read, because the message is only an optional detail of the stack's
+    /// status.
     fn deletion_error(&self, stack: StackId) -> Option<(FailedDeletion, Message)> {
         self.replica.read_then(
             |state| failed_deletion(state, stack),

@@ -41,7 +41,8 @@ pub(super) struct Delegation {
 }
 
 impl Delegation {
-    /// Returns `None` for an ordinary preview.
+    /// Parses the headers with which the leader delegates a plan to this member. Returns `None` for
+    /// an ordinary preview, which lacks these headers.
     pub(super) fn from_request<T>(
         replica: &Replica,
         request: &Request<T>,
@@ -98,8 +99,8 @@ impl Api {
                 let outcome = submitter.commit_delegated(&received, items).await;
                 outcome.map_err(to_status)
             }
-            // Check whether an earlier attempt of this request was committed. If so, the retry
-            // fails with a stale plan, but the client must get the original outcome.
+            // This request may be a retry of an attempt that was committed. Its plan is then stale
+            // because of that very commit, so return the original outcome instead of the error.
             Err(error) => {
                 let outcome = submitter.committed_outcome(&received).await;
                 outcome.map_err(to_status)?.ok_or(error)

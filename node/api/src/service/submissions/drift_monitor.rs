@@ -18,9 +18,11 @@ use crate::service::Api;
 struct LeaderMonitor {
     replica: Replica,
     host: String,
-    /// `None` until this member's dispatcher has started.
+    /// The handle to the leader's drift detection. `None` until this member's dispatcher has
+    /// started.
     observer: Option<Observer>,
-    /// The leader's [`DriftMonitor::observed_ms`] for the stack of a delegated plan.
+    /// The time of the stack's last drift check ([`DriftMonitor::observed_ms`]). Only the leader
+    /// knows this time, and sends it along when delegating a plan to this member.
     delegated_ms: Option<u64>,
 }
 
@@ -30,7 +32,9 @@ impl Api {
         self.submitter_with_observation(None).await
     }
 
-    /// Like [`Self::planning_submitter`], with the time of the leader's last drift check.
+    /// Like [`Self::planning_submitter`], but also usable for a plan that the leader delegated to
+    /// this member. `delegated_ms` is the time of the stack's last drift check, as sent by the
+    /// leader.
     pub(super) async fn submitter_with_observation(
         &self,
         delegated_ms: Option<u64>,

@@ -14,10 +14,11 @@ use super::{MAX_BATCH_ITEMS, SelectionContext, Selector};
 use crate::dispatch::candidate::Candidate;
 use crate::dispatch::load::LoadKind;
 
-/// Minimum number of updates in a chunk. A shorter chunk would save only milliseconds.
+/// Minimum length at which a chain of dependent updates is assigned to an engine as one chunk. For
+/// a shorter chain, the saved log commits would amount to only milliseconds.
 const MIN_CHAIN_STEPS: usize = 8;
-/// Provider calls slower than this are not chained, because saving two log commits per call would
-/// make no noticeable difference.
+/// Updates of a type are not grouped into a chunk if its provider calls take longer than this. A
+/// chunk saves two log commits per call, which is negligible for a slow call.
 const SLOW_CALL: Duration = Duration::from_millis(500);
 
 impl Selector {
@@ -28,7 +29,8 @@ impl Selector {
         }
     }
 
-    /// Returns the updates that follow the update `first` in a chunk of at most `limit` steps.
+    /// Returns the dependent updates that the same engine can run directly after `first`, as one
+    /// chunk. The chunk has at most `limit` steps, including `first`.
     pub(super) fn update_followers(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -60,9 +62,9 @@ impl Selector {
         }
     }
 
-    /// Returns whether updates of this type may currently be part of a chunk. A type with a rate or
-    /// concurrency limit never qualifies, because the waiting steps of a chunk would use up the
-    /// limit.
+    /// Returns whether dependent updates of this type may be assigned together, as a chunk. Types
+    /// with a rate or concurrency limit are excluded, because every update in a chunk counts
+    /// against the limit even before it starts.
     fn can_chain(&mut self, type_name: &str) -> bool {
         let profile = self.profiles.get(type_name);
         profile.is_some_and(|profile| profile.forms_chains && !profile.is_slow)

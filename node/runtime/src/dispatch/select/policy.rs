@@ -1,4 +1,5 @@
-//! Applies the engine pool and the concurrency limit of a namespace's policy to a selection.
+//! Enforces a namespace's policy while work is selected: actions run only on engines of the
+//! namespace's pool, and only up to its concurrency limit.
 
 use std::collections::BTreeSet;
 
@@ -8,10 +9,10 @@ use anneal_statemachine::id::{StackId, Text};
 
 use super::Selector;
 
-/// The constraints that a policy puts on one turn of a stack.
+/// The limits from a namespace's policy that apply while the selector picks a stack's work.
 #[derive(Default)]
 pub(super) struct TurnPolicy {
-    /// The label that engines need.
+    /// The label, as `(key, value)`, that an engine must have to run the namespace's actions.
     pub(super) pool_label: Option<(Text, Text)>,
     /// The number of actions that the namespace may still start, if limited.
     pub(super) free_slots: Option<u64>,

@@ -10,9 +10,11 @@ use crate::dispatch::load::LoadKind;
 pub(super) struct TypeProfile {
     pub(super) load_kind: LoadKind,
     pub(super) timeout_ms: u64,
-    /// Whether updates of the type may be part of a chunk. See [`super::chain`].
+    /// Whether dependent updates of this type may be assigned to an engine together, as a chunk.
+    /// See [`super::chain`].
     pub(super) forms_chains: bool,
-    /// Whether the type's last provider call was too slow for a chunk of updates.
+    /// Whether the type's last provider call exceeded `SLOW_CALL`. If so, its updates are assigned
+    /// individually instead of in chunks.
     pub(super) is_slow: bool,
 }
 

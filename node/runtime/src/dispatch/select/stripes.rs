@@ -13,30 +13,35 @@ use anneal_statemachine::view::Work;
 use super::{SelectionContext, Selector, is_small};
 use crate::dispatch::load::LoadKind;
 
-/// Number of cursors per stack. A type that makes up at least `1 / STRIPES` of the ready work gets
-/// its own cursor.
+/// Number of cursors that are spread evenly over a stack's ready work. That work tends to be
+/// grouped by resource type, so a cursor lands in each type that makes up at least `1 / STRIPES` of
+/// the work.
 const STRIPES: usize = 8;
-/// Maximum number of ready items to spread the cursors over, which bounds how long the state lock is
-/// held.
+/// Maximum number of ready work items scanned to choose a stack's cursor positions. The scan holds
+/// the state lock.
 const MAX_STRIPED_ITEMS: usize = 65_536;
 
-/// The cursors of a stack that are waiting for their turn.
+/// The inactive cursors into a stack's ready work. Each turn of the stack starts at the next
+/// cursor, so that different resource types make progress at the same time.
 pub(super) struct Stripes {
     cursors: VecDeque<Work>,
-    /// Number of items to select before the cursors are spread again. Starts at the number of items
-    /// visited, so that spreading has a constant cost per selected item.
+    /// Number of work items left to select before the cursor positions are recomputed. Computing
+    /// them scans `n` items, so this starts at `n`, which amortizes the scan to a constant cost per
+    /// selected item.
     remaining: usize,
 }
 
 impl Selector {
-    /// Switches to the stack's next cursor, after a turn that selected `selected` items.
+    /// Rotates to the stack's next cursor, so that the next turn starts in a different part of its
+    /// ready work. `selected` is the number of items that the last turn selected.
     pub(super) fn next_stripe(
         &mut self,
         ctx: &SelectionContext<'_>,
         stack: StackId,
         selected: usize,
     ) {
-        // After a fruitless turn, the search for assignable work continues from the same cursor.
+        // If the turn selected nothing, keep the cursor, so that the next turn continues the
+        // search.
         let Some(&cursor) = self.cursors.get(&stack).filter(|_| selected > 0) else {
             return;
         };
@@ -53,7 +58,9 @@ impl Selector {
         }
     }
 
-    /// Returns the cursors to use in addition to `cursor`, or `None` if mixing gains nothing.
+    /// Chooses additional cursors, evenly spaced over the stack's ready work after `cursor`.
+    /// Returns `None` if interleaving types is pointless: the stack is small, or at most one of its
+    /// ready types needs provider calls.
     fn spread(
         &mut self,
         ctx: &SelectionContext<'_>,
