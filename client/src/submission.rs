@@ -92,7 +92,8 @@ pub struct PlanOptions {
     pub refresh: bool,
     /// Resources to replace even if their definitions are unchanged.
     pub replace: Vec<String>,
-    /// The revision that a rollback restores. `None` selects the last revision that converged.
+    /// The revision that a rollback restores. `None` selects the last settled revision, which is
+    /// the last revision at which all resources matched the template.
     pub to_revision: Option<u64>,
 }
 

@@ -177,7 +177,8 @@ impl CallExecutor {
             });
         }
         // The failed call may have changed the object. If the step has a `read` function, report
-        // the effect as unknown, so that the cluster reads the object to find out.
+        // the effect as unknown, so that the cluster reads the object to find out. Without that
+        // function the object cannot be checked, so report that the call had no effect.
         match step.read {
             Some(_) => failure(failed, Effect::Unknown),
             None => failure(failed, Effect::None),

@@ -55,7 +55,7 @@ pub(crate) fn with_sources(error: Error, sources: &Sources) -> Failure {
     Failure::Silent(FAILURE)
 }
 
-/// Maximum number of problems that a rejection includes.
+/// Maximum number of template errors and warnings that a member lists when it rejects a request.
 const MAX_LISTED_PROBLEMS: usize = 100;
 
 /// Returns the number of errors that a member left out of a rejection's problem list.

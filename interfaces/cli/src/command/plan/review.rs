@@ -27,8 +27,7 @@ use crate::output::{self, Out, review};
 pub(crate) enum Review {
     /// Request a review of a saved plan, like `anneal plan --request-review`
     Request {
-        /// File written by `anneal plan --out`. The cluster recomputes the plan from the saved
-        /// inputs
+        /// File written by `anneal plan --out`. The cluster plans its inputs again
         plan: PathBuf,
         #[command(flatten)]
         expiry: Expiry,
@@ -39,7 +38,7 @@ pub(crate) enum Review {
     Rollback {
         /// Name of the stack
         stack: String,
-        /// Revision to restore [default: the last revision that converged]
+        /// Revision to restore [default: the last settled revision]
         #[arg(long, value_name = "REVISION")]
         to: Option<u64>,
         #[command(flatten)]

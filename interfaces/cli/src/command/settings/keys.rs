@@ -16,7 +16,8 @@ const PREFIX: &str = "ANNEAL_";
 /// The flag that selects the configuration file, which is not a valid key inside the file.
 const CONFIG_FLAG: &str = "config";
 
-/// All configuration keys of a member: the flags of `anneal serve` and the TLS flags.
+/// The keys that a member's configuration file accepts. Wraps the clap definitions of the `anneal
+/// serve` flags and the TLS flags, because each flag corresponds to a key.
 pub(super) struct ConfigKeys(Command);
 
 /// The number of values that a key takes.

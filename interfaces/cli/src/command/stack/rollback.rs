@@ -24,7 +24,7 @@ pub(crate) struct Rollback {
     #[command(flatten)]
     target: StackArgs,
 
-    /// Revision to roll back to [default: the last revision that converged]
+    /// Revision to roll back to [default: the last settled revision]
     #[arg(long, value_name = "N")]
     to: Option<u64>,
 
