@@ -142,8 +142,8 @@ impl CliContext {
     /// Returns `true` if a member responds at the default endpoint.
     async fn default_member_is_running(&self) -> bool {
         let probe = async {
-            // Probe with a plain TCP connection first, because the client retries refused
-            // connections.
+            // Try a plain TCP connection first, which fails immediately if the port is closed. The
+            // gRPC client would keep retrying until the timeout.
             TcpStream::connect(DEFAULT_ENDPOINT).await.ok()?;
             let token = self.static_token().ok()?;
             let client = self
@@ -170,7 +170,8 @@ impl CliContext {
         };
         match result {
             Err(Error::Unavailable(attempts)) => match TcpStream::connect(DEFAULT_ENDPOINT).await {
-                // A member is listening but does not respond, so the cluster exists.
+                // The port accepts connections, so a member is running but cannot serve requests.
+                // Report an unavailable cluster instead of a missing cluster.
                 Ok(_) => Err(failure(Error::Unavailable(attempts))),
                 Err(_) => Err(no_cluster(&attempts)),
             },
@@ -200,8 +201,8 @@ impl CliContext {
         self.connect_to_embedded(embedded, purpose).await
     }
 
-    /// Like [`CliContext::open`], but derives the purpose from the `--wait` flag of a mutating
-    /// command.
+    /// Like [`CliContext::open`], for a command that changes a stack. With local state, the
+    /// embedded member executes the resulting actions only if `--wait` was given.
     pub(crate) async fn open_to_change(&self, wait: &WaitArgs) -> Outcome<Session> {
         self.open(Purpose::for_wait_mode(wait.mode())).await
     }
@@ -232,7 +233,8 @@ impl CliContext {
         Ok(Cluster::new(endpoints, ca.as_deref()))
     }
 
-    /// Returns `true` if a token or certificate takes precedence over a saved login.
+    /// Returns `true` if the user has configured a token or a client certificate. These credentials
+    /// are used instead of any login saved by `anneal login`.
     pub(crate) fn has_explicit_credentials(&self) -> bool {
         self.common.tls.tls_cert.is_some()
             || TokenSource::from_environment().is_some()
@@ -277,8 +279,8 @@ impl CliContext {
             (None, _) => TokenSource::from_environment(),
         };
         let client = match source {
-            // Box this future, because its size would otherwise be added to the future of every
-            // command.
+            // Box this future to keep it out of the enclosing future. Every command awaits this
+            // function, so every command's future would otherwise grow by that size.
             Some(source) => Box::pin(source.connect(builder)).await?,
             None => builder.build().map_err(usage_error)?,
         };

@@ -46,9 +46,11 @@ const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 /// Determines whether and when the embedded member executes actions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// Serve reads and commit changes, but execute no actions.
+    /// The embedded member serves reads and commits changes to its log, but creates, updates and
+    /// deletes no objects.
     RequestOnly,
-    /// Run an engine that reads objects, but never execute an action.
+    /// The embedded member reads the actual state of objects, for example for a plan, but never
+    /// creates, updates or deletes them.
     ReadObjects,
     /// Execute actions immediately.
     Execute,
@@ -61,8 +63,9 @@ pub(crate) enum Purpose {
 }
 
 impl Purpose {
-    /// Returns the purpose for a mutating command. Without `--wait` no actions are started, because
-    /// they would be interrupted when the command exits.
+    /// Chooses whether the embedded member executes actions for a command that changes a stack.
+    /// Without `--wait`, the member starts no actions, because they would be interrupted when the
+    /// command exits.
     pub(crate) fn for_wait_mode(wait_mode: WaitMode) -> Self {
         match wait_mode {
             WaitMode::UntilCommitted => Self::RequestOnly,
@@ -150,7 +153,8 @@ impl Embedded {
         self.member.is_some()
     }
 
-    /// Returns `true` if another process runs the member until the user stops that process.
+    /// Returns `true` if the embedded member runs in another, long-lived process, such as `anneal
+    /// ui`, that lets other commands execute their changes on the member.
     pub(crate) fn is_shared(&self) -> bool {
         self.is_shared
     }
@@ -219,8 +223,8 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
             // Raise the feature level immediately, because there are no older members that the
             // upgrade could lock out.
             config.raise_level_after = Some(Duration::ZERO);
-            // Wait indefinitely on shutdown, because no other member could resume an interrupted
-            // action such as a migration.
+            // On shutdown, wait for running actions without a time limit. This cluster has no other
+            // member that could resume an interrupted action, such as a migration script.
             config.drain_timeout = FOREVER;
         }
     }
@@ -232,8 +236,9 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     // Remove any `shared` marker file that a killed process left behind.
     let _ = std::fs::remove_file(shared_file());
     if purpose != Purpose::RequestOnly {
-        // Wait for the feature level to be raised, so that the next request can use the newest
-        // features. The level is not raised if the cluster has other members.
+        // The member raises the cluster's feature level (the version of the state machine's rules)
+        // after startup. Wait for that, so that the next request can use the newest features. The
+        // level is not raised if the cluster has other members.
         member
             .replica()
             .wait_for_newest_level(LEVEL_UPGRADE_TIMEOUT)

@@ -9,7 +9,8 @@ const VARIABLE: &str = "ANNEAL_ENCRYPTION_KEY";
 
 static ENV_KEY: OnceLock<String> = OnceLock::new();
 
-/// Moves the key out of the environment. Must be called before any thread is spawned.
+/// Saves the encryption key from the environment, and then unsets the variable so that child
+/// processes do not inherit the key. Must be called before any thread is spawned.
 pub(crate) fn take() {
     let Some(key) = env::var_os(VARIABLE) else {
         return;

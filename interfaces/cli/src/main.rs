@@ -38,8 +38,8 @@ use anneal_output::{self as output, address, duration, exit, log};
 
 fn main() -> ExitCode {
     open_files::restore();
-    // Companion processes are helpers that outlive an engine. They re-execute this binary, and must
-    // skip the rest of the startup.
+    // Providers run this binary again to start helper processes (companions) that outlive the
+    // engine. If this process is such a helper, run the helper instead of the CLI.
     if let Some(code) = anneal_provider::companion_main().or_else(anneal_terraform::companion_main)
     {
         return code;

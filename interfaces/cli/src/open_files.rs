@@ -7,12 +7,12 @@ use std::env;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Environment variable that passes the original limit to a member's helper processes. The variable
-/// is removed before the command starts.
+/// Environment variable that tells a member's helper processes the open file limit from before the
+/// member raised it. The helper removes the variable before running the user's command.
 const ORIGINAL_LIMIT_VARIABLE: &str = "ANNEAL_USUAL_OPEN_FILES";
 
-/// Restores the original limit in a process that a member has started. Must be the first call in
-/// `main`.
+/// If a member started this process as a helper, lowers the open file limit to its value from
+/// before the member raised it. Must be the first call in `main`.
 pub(crate) fn restore() {
     let original = env::var(ORIGINAL_LIMIT_VARIABLE)
         .ok()

@@ -11,8 +11,8 @@ use anneal_provider::{Companion, Registry};
 use anneal_provisioner::BuiltInProvisioners;
 use anneal_terraform::TerraformProviders;
 
-/// Returns a registry of all built-in providers. Their companion processes re-execute this binary
-/// under a hidden name.
+/// Returns a registry of all built-in providers. The providers start their helper processes
+/// (companions) by running this binary again under an internal name.
 pub(crate) fn registry() -> Registry {
     let registry = built_in();
     #[cfg(feature = "openstack")]

@@ -18,7 +18,7 @@ const COMMAND_TIMEOUT: Duration = Duration::from_secs(60);
 /// Interval between checks of whether the token needs renewal. A single long timer would fire late
 /// if the machine was suspended in the meantime.
 const POLL_INTERVAL: Duration = Duration::from_secs(1);
-/// Pause after a failed renewal.
+/// Delay before retrying after a failure to renew the OIDC token.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Returns the user's saved logins, or `None` if the user has no home directory.

@@ -150,7 +150,8 @@ pub(crate) fn with_tip(mut error: Error) -> Error {
             error.remove(ContextKind::SuggestedSubcommand);
             subcommand_tip(&Cli::command(), &command_path(&error), &word)
         }
-        // An unexpected positional argument may be an ordinary name, so only flags get a tip.
+        // Offer a tip only for an unknown flag. An unexpected positional argument may be an
+        // ordinary name that happens to match another tool's command.
         None => unknown(ContextKind::InvalidArg)
             .filter(|word| word.starts_with('-'))
             .and_then(|word| tip(&word).map(String::from)),

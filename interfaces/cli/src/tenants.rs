@@ -48,7 +48,7 @@ impl Identities for KeystoneIdentities {
 }
 
 fn to_identity(holder: &TokenIdentity) -> ExternalIdentity {
-    // Keystone and the services' policies compare role names without regard to case.
+    // Compare role names case-insensitively, as Keystone and the policies of OpenStack services do.
     let roles = || holder.roles.iter().map(|(role, _)| role);
     let has = |name: &str| roles().any(|role| role.eq_ignore_ascii_case(name));
     let project_grant = |role| Grant {

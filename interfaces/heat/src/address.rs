@@ -169,7 +169,8 @@ impl Call {
         let nested = match stack.deleted_ms > 0 {
             true => None,
             false => match self.find_nested_by_id(stack.clone(), nested_id).await {
-                // The root stack was deleted after the lookup above.
+                // The root stack was deleted after the lookup above. Fall through to the search for
+                // deleted nested stacks.
                 Err(failure) if failure.status == StatusCode::NOT_FOUND => None,
                 nested => nested?,
             },

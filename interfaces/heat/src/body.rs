@@ -38,8 +38,9 @@ impl LargeBodies {
         }
     }
 
-    /// Waits for a free slot in `project`. Callers without a role in the project share a separate
-    /// set of slots, so that they cannot exhaust the project's slots.
+    /// Waits for a permit to hold a large request body in memory, within both the project's limit
+    /// and the global limit. Callers without a role in `project` share a separate limit, so that
+    /// they cannot use up the project's permits.
     pub(crate) async fn slot(&self, caller: &v1::WhoAmIReply, project: &str) -> Option<Slot> {
         let covers = |grant: &v1::Grant| grant.namespace.as_ref().is_none_or(|own| own == project);
         let has_role = caller.grants.iter().any(covers);

@@ -227,7 +227,7 @@ fn location_prefix(problem: &Problem) -> String {
     if problem.code == ProblemCode::UnknownResource.as_str() {
         return String::new();
     }
-    // Heat attributes an error in the `type` field to the resource itself.
+    // Heat reports an error in `resources.web.type` at `resources.web`, so drop the `.type` suffix.
     let field = problem.field.trim_end_matches(".type");
     let field = field.strip_suffix(".get_param").unwrap_or(field);
     let path = match problem.within.as_str() {

@@ -56,7 +56,8 @@ pub(crate) fn stack_state(stack: &v1::Stack) -> HeatState {
     if !stack.action.is_empty() {
         return HeatState::new(&stack.action, &stack.action_status);
     }
-    // The last change was made by a release that did not record actions, so infer the action.
+    // Older releases did not record a stack's last action. Infer the action and its status from the
+    // stack's status and revision.
     let action = match (&*stack.status, stack.revision) {
         ("deleting" | "deleted", _) => "DELETE",
         (_, 1) => "CREATE",

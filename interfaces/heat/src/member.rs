@@ -53,7 +53,8 @@ pub(crate) struct MemberClient {
 macro_rules! clients {
     ($($name:ident: $client:ident,)*) => {
         $(pub(crate) fn $name(&self) -> $client<Self> {
-            // Each service limits the size of its own responses.
+            // Disable the client's message size limit, because the services already limit their
+            // responses.
             $client::new(self.clone()).max_decoding_message_size(usize::MAX)
         })*
     };

@@ -88,7 +88,8 @@ impl HeatStack {
     pub(crate) fn child(&self, uids: UuidCodec, resource: &v1::Resource) -> Self {
         let path = format!("{}/", resource.name);
         let local_name = self.relative_name(&resource.name).unwrap_or(&resource.name);
-        // A group gets a new id whenever it is replaced.
+        // Include the generation in the hash, so that the nested stack of a resource group gets a
+        // new id whenever the group is replaced.
         let nested_id = match resource.generation {
             0 => path_id(&path),
             generation => path_id(&format!("{path}/{generation}")),
@@ -151,7 +152,7 @@ pub struct NestedStackRef<'a> {
     pub project: &'a str,
     /// Name and id of the root stack.
     pub stack: (&'a str, u64),
-    /// Full path of the resource that expands to the nested stack.
+    /// Path of the resource that declares the nested stack, relative to the root stack.
     pub resource: &'a str,
 }
 
@@ -186,13 +187,14 @@ fn nested_stack_name(parent: &str, local_name: &str, path: &str) -> String {
         return name;
     };
     let begin: String = name.chars().take(2).collect();
-    // Drop one extra character to make room for the dash.
+    // The name is `excess + 1` characters too long. Skip that many, plus the two characters in
+    // `begin`, plus another to make room for the dash.
     let end: String = name.chars().skip(excess + 4).collect();
     format!("{begin}-{end}")
 }
 
-/// Hashes a path or resource name for use in an id (FNV-1a, truncated to 47 bits). Never returns 0,
-/// which denotes the root stack.
+/// Hashes a path or resource name into a 48-bit number for use in a UUID. The low 47 bits come from
+/// FNV-1a. The top bit is always set, because 0 is reserved for the root stack.
 pub(crate) fn path_id(path: &str) -> u64 {
     (fnv1a(path) >> 17) | 1 << 47
 }
@@ -318,8 +320,8 @@ impl Call {
         self.find_nested(root, |stack, _| has_id(stack)).await
     }
 
-    /// Finds a nested stack by name. The name starts with the root stack's name, so each prefix is
-    /// tried as a root stack.
+    /// Finds a nested stack by its name, which has the form `ROOT-RESOURCE-SUFFIX`. The root
+    /// stack's name may itself contain dashes, so the text before each dash is tried as that name.
     ///
     /// Nested stacks created by early releases are matched by their resource's physical id, which
     /// also starts with the root stack's name.

@@ -198,13 +198,15 @@ async fn fetch_resource(
     let request = v1::ResourceRef {
         stack: Some(stack.reference()),
         name: name.clone(),
-        // Only the event details need the properties.
+        // Fetch the resource's properties only if the request shows a single event. No other
+        // response includes them.
         properties: !call.path_param("event").is_empty(),
         desired: false,
     };
     let found = match call.member.resources().show(request).await {
-        // An ordinary resource is complete as returned. For a nested stack, continue below, because
-        // only a listing has its declared type and the combined state of its resources.
+        // For an ordinary resource, this reply has all the data. For a nested stack, the reply
+        // lacks the declared type and the combined state of the nested resources. The code below
+        // gets those by listing the parent stack.
         Ok(resource) if resource.get_ref().r#type != NESTED_TYPE => {
             return Ok(resource.into_inner());
         }
@@ -260,8 +262,8 @@ async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String,
     found.map(|resource| resource.name).ok_or(missing)
 }
 
-/// Type of the resource that represents a nested stack in the cluster. The cluster has such a
-/// resource only if the template refers to the nested stack.
+/// Type of the helper resource that represents a whole nested stack in the cluster's flattened
+/// resource graph. The helper exists only if the template refers to the nested stack.
 const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Handles `PATCH /stacks/{stack}/{id}/resources/{resource}`, which marks a resource as unhealthy
@@ -302,7 +304,8 @@ fn render_resource(call: &Call, stack: &HeatStack, resource: &v1::Resource) -> J
     let reason = match state.has_failed() {
         true => resource_reason(&stack.path, resource),
         false if state.action == "INIT" => String::new(),
-        // The reason was supplied by the user who marked the resource.
+        // A user marked the resource as healthy. Despite its name, `failure` then holds the reason
+        // that the user gave.
         false if state.action == "CHECK" && !resource.failure.is_empty() => {
             resource.failure.clone()
         }

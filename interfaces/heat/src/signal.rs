@@ -69,16 +69,17 @@ pub(crate) async fn signal(call: Call) -> ApiResult {
         _ => status.into(),
     })?;
     if hook.is_none() && is_suspended_policy(&call, &stack).await? {
-        // Reject the signal only after sending it to the cluster. Heat records a rejected signal as
-        // an event, and sending the signal produces that event.
+        // A scaling policy in a suspended stack rejects signals. The signal was still sent to the
+        // cluster above, because that produces the event that Heat records for a rejected signal.
         let text = "Signal resource during SUSPEND is not supported. Resume the stack first.";
         return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
     }
     empty_response(StatusCode::OK)
 }
 
-/// Returns whether the requested resource is a scaling policy, and its stack was suspended both
-/// before the signal and now. `stack` is the stack as it was before the signal.
+/// Returns whether a signal must be reported as rejected, because its target is a scaling policy in
+/// a suspended stack. `stack` was read before the signal was sent. The stack is read again, and
+/// must still be suspended.
 async fn is_suspended_policy(call: &Call, stack: &HeatStack) -> Result<bool, ApiError> {
     let is_suspended = |stack: &HeatStack| stack.state.action == "SUSPEND";
     Ok(is_suspended(stack)

@@ -3,23 +3,26 @@
 
 use uuid::Uuid;
 
-/// Size of each of the two encoded numbers, in bytes. Log indexes and the ids derived from them
-/// stay far below 2^48.
+/// Each UUID encodes two numbers of this many bytes. Six bytes are enough, because Raft log indexes
+/// and the ids derived from them stay far below 2^48.
 const NUMBER_BYTES: usize = 6;
 
-/// A position that sorts after every real event.
+/// An event position (log index, position within the entry) that sorts after every real event and
+/// still fits in a UUID.
 pub(crate) const LAST_POSITION: (u64, u64) = ((1 << (8 * NUMBER_BYTES)) - 1, 0);
 
 /// Converts between numeric ids and UUIDs for one cluster.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct UuidCodec {
-    /// 26 bits of the cluster id, combined with the UUID version and variant bits.
+    /// Four bytes that appear in every UUID of this cluster, so that ids from other clusters can be
+    /// rejected. Holds 26 bits of the cluster id, plus the UUID version and variant bits.
     cluster_tag: [u8; 4],
 }
 
 impl UuidCodec {
     pub(crate) fn for_cluster(cluster_id: &str) -> Self {
-        // Ignore the suffix added by a restore from backup, so that existing ids stay valid.
+        // Restoring from a backup appends a suffix to the cluster id, after a dot. Ignore that
+        // suffix, so that the UUIDs that clients already hold stay valid.
         let first = cluster_id.split('.').next();
         let id = first.and_then(|id| Uuid::parse_str(id).ok());
         let id = id.unwrap_or_default();

@@ -19,7 +19,7 @@ const STATE_FIELD: &str = "anneal_move";
 const FORMAT_VERSION: u32 = 1;
 const EXTENSION: &str = ".json";
 
-/// The system that adopts the stack.
+/// The direction of a migration, which determines whether Anneal or Heat adopts the stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Direction {
@@ -29,7 +29,8 @@ pub(crate) enum Direction {
     BackToAnneal,
 }
 
-/// The progress of a move.
+/// The progress of a stack's migration, saved in the backup file so that an interrupted migration
+/// can be resumed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MoveState {
     version: u32,
@@ -38,13 +39,15 @@ pub(crate) struct MoveState {
     pub(crate) namespace: String,
     /// The id of the stack in Heat, once known.
     pub(crate) heat_id: Option<String>,
-    /// The id and revision of the stack that Anneal abandons.
+    /// For a migration to Heat, the id and revision of the original stack in Anneal.
     pub(crate) abandoned: Option<(u64, u64)>,
-    /// The id of the request that adopts the stack in Anneal. Saved before the request is sent.
+    /// Idempotency key of the request that adopts the stack in Anneal. Saved before the request is
+    /// sent, so that a resumed migration can safely repeat the request.
     pub(crate) request_id: Option<String>,
-    /// The id of the Anneal stack that the adoption request created.
+    /// The id that Anneal assigned to the migrated stack. `None` until Anneal has confirmed the
+    /// adoption request.
     pub(crate) adopted_id: Option<u64>,
-    /// Additional environments for the adoption in Anneal.
+    /// Contents of the additional environment files to submit when Anneal adopts the stack.
     pub(crate) environments: Vec<String>,
     /// The reason why Heat failed to adopt the stack.
     pub(crate) failure: String,
@@ -74,7 +77,8 @@ pub(crate) struct Backup {
     pub(crate) state: MoveState,
 }
 
-/// A directory of backup files, locked against concurrent moves.
+/// The directory in which stack exports are saved during migrations. The directory is locked, so
+/// that two commands cannot use it at the same time.
 pub(crate) struct Backups {
     path: PathBuf,
     directory: File,
@@ -115,7 +119,8 @@ impl Backups {
         }
     }
 
-    /// Returns the names of the stacks with an unfinished move.
+    /// Returns the names of the stacks that have a backup file, which means that their migration
+    /// has not finished.
     pub(crate) fn names(&self) -> Result<Vec<String>, Error> {
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.map_err(|error| unusable(&self.path, &error))?;

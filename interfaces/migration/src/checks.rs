@@ -7,8 +7,9 @@ use crate::export::{entries, is_nested_stack, physical_id, type_name};
 
 /// The type of the helper resources that represent nested stacks in Anneal.
 pub(crate) const NESTED_TYPE: &str = "Anneal::Nested";
-/// Resource types that Anneal may create during an adoption, instead of adopting an existing
-/// object. Creating them is harmless: no external object is written and no new signal is awaited.
+/// Resource types that may be created again during a migration to Anneal. Any other planned create
+/// blocks the migration. These types are harmless, because creating them writes no external object
+/// and waits for no new signal.
 const RECREATED: [&str; 2] = [
     "OS::Heat::SwiftSignal",
     "OS::Heat::UpdateWaitConditionHandle",
@@ -43,8 +44,8 @@ pub(crate) fn abandon_blockers(export: &Value) -> Vec<String> {
     let text = |field: &str| export[field].as_str().unwrap_or_default();
     let (action, status) = (text("action"), text("status"));
     if status != "COMPLETE" || ["SUSPEND", "DELETE"].contains(&action) {
-        // The export of a stack in this state may be incomplete: Heat omits the objects that an
-        // unfinished replacement has left behind.
+        // Migrate only an active stack whose last action completed. Otherwise the export may be
+        // incomplete, because Heat omits the objects left behind by an unfinished replacement.
         blockers.push(format!(
             "the stack is {action}_{status} in Heat; first finish, repair or resume the stack"
         ));
@@ -67,7 +68,9 @@ fn has_delete_hook(registry: &Value) -> bool {
     })
 }
 
-/// Returns the reasons why Anneal would not adopt the previewed stack as it is.
+/// Inspects Anneal's preview of adopting a Heat stack, and returns the reasons not to migrate the
+/// stack. For example, Anneal would create an object, or would update an object without
+/// `accept_changes`.
 pub(crate) fn preview_blockers(
     summary: &v1::PreviewSummary,
     resources: &[v1::PreviewResource],
@@ -143,8 +146,8 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
         wanted.map(|(path, _)| path).collect::<Vec<_>>().join(", ")
     };
     let agents = paths(|it| {
-        // Only exports from Heat include the configuration of a server's agent, so also treat
-        // software deployments as a sign of an agent.
+        // Heat's exports show a server's agent as `os-collect-config` metadata, but Anneal's
+        // exports do not. Software deployments need an agent, so count them too.
         let has_agent = it["metadata"]["os-collect-config"].is_object();
         has_agent || (type_name(it).contains("Deployment") && !is_nested_stack(it))
     });
@@ -164,8 +167,8 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
     warnings
 }
 
-/// Returns the ids of the stacks that the export manages through `OS::Heat::Stack`. Heat lists
-/// these stacks as root stacks.
+/// Returns the ids of the stacks that were created by `OS::Heat::Stack` resources in `export`. Heat
+/// lists these stacks as independent root stacks, although the exported stack owns them.
 pub(crate) fn remote_stacks(export: &Value) -> Vec<String> {
     let all = entries(export).into_iter();
     let remote = all.filter(|(_, it)| type_name(it) == "OS::Heat::Stack");

@@ -1,6 +1,6 @@
-//! The errors of a move.
+//! The error type for migrations between Heat and Anneal.
 
-/// The reason why a move cannot be planned or did not finish.
+/// An error while planning or performing a stack's migration between Heat and Anneal.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     /// A request to Anneal failed.
@@ -13,7 +13,8 @@ pub enum Error {
         status: Option<u16>,
         message: String,
     },
-    /// The move must not continue.
+    /// The migration stopped because continuing is unsafe or impossible, for the reason in
+    /// `message`.
     #[error("{message}")]
     Refused {
         message: String,

@@ -39,7 +39,8 @@ pub(crate) fn physical_id(resource: &Value) -> &str {
     resource["resource_id"].as_str().unwrap_or_default()
 }
 
-/// Decodes an entry of the resource data that holds JSON text. Returns null if the entry is absent.
+/// Parses the string in `resource["resource_data"][key]` as JSON. Returns null if the entry is
+/// missing or invalid.
 pub(crate) fn decoded_data(resource: &Value, key: &str) -> Value {
     let text = resource["resource_data"][key].as_str();
     serde_json::from_str(text.unwrap_or_default()).unwrap_or_default()

@@ -1,4 +1,4 @@
-//! The requests that a move sends to Heat.
+//! A client for the parts of Heat's REST API that are needed to migrate a stack.
 
 use std::time::Duration;
 
@@ -15,7 +15,8 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of stacks per page of a listing.
 const PAGE_SIZE: usize = 100;
 
-/// A project in an OpenStack cloud. Errors are messages for the operator.
+/// Provides access to Heat and other OpenStack services within a project. Methods return errors as
+/// strings that can be shown to the operator.
 #[async_trait]
 pub trait Cloud: Send + Sync {
     /// Sends a request to Heat, and returns the status and the body of the response. `path` is
@@ -27,7 +28,8 @@ pub trait Cloud: Send + Sync {
         body: Option<&Value>,
     ) -> Result<(u16, Value), String>;
 
-    /// Returns the ids of the ports that Anneal created for the `networks` of a server.
+    /// Returns the ids of the network ports that Anneal created implicitly, for the entries in a
+    /// server's `networks` property.
     async fn implicit_ports(&self, server: &str) -> Result<Vec<String>, String>;
 }
 
@@ -57,7 +59,8 @@ impl HeatStack {
 pub(crate) struct Heat<'a>(pub(crate) &'a dyn Cloud);
 
 impl Heat<'_> {
-    /// Sends a request. Returns `None` only if Heat itself reports that the object does not exist.
+    /// Sends a request to Heat. Returns `None` for a 404 response whose body is Heat's own
+    /// not-found error. Any other 404, for example from a proxy, is an error.
     async fn send(
         &self,
         method: &str,
@@ -147,7 +150,8 @@ impl Heat<'_> {
         checked_export(self.part(name, id, "export").await?)
     }
 
-    /// Starts to abandon a stack, and returns its final export.
+    /// Asks Heat to abandon a stack, and returns the stack export from Heat's response. Does not
+    /// wait for Heat to finish.
     pub(crate) async fn abandon(&self, name: &str, id: &str) -> Result<Value, Error> {
         let path = format!("stacks/{name}/{id}/abandon");
         checked_export(self.require("DELETE", &path, None).await?)
@@ -170,8 +174,8 @@ impl Heat<'_> {
         }
     }
 
-    /// Waits until Heat has released every resource of a stack. Abandons the stack if Heat is not
-    /// doing so already.
+    /// Ensures that Heat no longer manages a stack. First waits for any abandon in progress. If the
+    /// stack still exists afterwards, abandons the stack and waits again.
     pub(crate) async fn release(&self, name: &str, id: &str) -> Result<(), Error> {
         let is_idle = |stack: &HeatStack| stack.stack_status != "DELETE_IN_PROGRESS";
         if self.wait(name, id, is_idle).await?.is_none() {
@@ -181,7 +185,8 @@ impl Heat<'_> {
         self.wait_until_abandoned(name, id).await
     }
 
-    /// Waits for the end of an abandon request that Heat has accepted.
+    /// Polls until the stack has disappeared from Heat. Call this after Heat has accepted the
+    /// abandon request. Fails if the stack reaches `DELETE_FAILED`.
     pub(crate) async fn wait_until_abandoned(&self, name: &str, id: &str) -> Result<(), Error> {
         let has_failed = |stack: &HeatStack| stack.stack_status == "DELETE_FAILED";
         match self.wait(name, id, has_failed).await? {

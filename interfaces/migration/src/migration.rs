@@ -1,4 +1,5 @@
-//! The entry point for moves, and the checks that both directions share.
+//! Defines `Migration`, which moves stacks between Heat and Anneal, and the checks that apply in
+//! both directions.
 
 mod to_anneal;
 mod to_heat;
@@ -12,7 +13,8 @@ use crate::error::Error;
 use crate::heat::{Cloud, Heat};
 use crate::plan::{Plan, Progress};
 
-/// The first feature level at which previews verify an adoption.
+/// Minimum cluster feature level for a migration. At lower levels, a preview does not verify that
+/// the stack's objects can be adopted.
 const REQUIRED_FEATURE_LEVEL: u32 = 2;
 
 /// Moves stacks between a project in Heat and a namespace in Anneal.
@@ -29,8 +31,8 @@ pub struct Migration<'a> {
 }
 
 impl<'a> Migration<'a> {
-    /// Prepares moves whose backup files are stored in `directory`. The directory should be
-    /// specific to the project, and stays locked until the value is dropped.
+    /// Creates a `Migration` that saves its backup files in `directory`. Use a separate directory
+    /// for each OpenStack project. The directory stays locked until the `Migration` is dropped.
     ///
     /// # Errors
     ///
@@ -95,7 +97,8 @@ impl<'a> Migration<'a> {
         }
     }
 
-    /// Returns the backup file of the stack's unfinished move, if any.
+    /// Returns the path of the file that holds the stack's export. The file exists only while the
+    /// stack's migration is unfinished.
     #[must_use]
     pub fn backup_file(&self, name: &str) -> Option<PathBuf> {
         self.backups.path(name).ok().filter(|path| path.exists())
@@ -118,10 +121,10 @@ impl<'a> Migration<'a> {
         MoveState::new(direction, &self.cluster_id, &self.namespace)
     }
 
-    /// Loads the backup of an unfinished move, if any.
+    /// Loads the backup file that an interrupted migration of the stack left behind, if any.
     ///
-    /// Fails if that move involves another cluster or namespace, which may already have adopted the
-    /// stack. Also fails if that move goes in the opposite direction.
+    /// Fails if the interrupted migration used another cluster or namespace, which may already have
+    /// adopted the stack. Also fails if its direction does not match `to_anneal`.
     fn unfinished(&self, name: &str, to_anneal: bool) -> Result<Option<Backup>, Error> {
         let Some(backup) = self.backups.load(name)? else {
             return Ok(None);

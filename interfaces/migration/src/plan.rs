@@ -1,25 +1,30 @@
-//! The result of checking a move.
+//! The plan for migrating a stack between Heat and Anneal: the resources to adopt, and any blockers
+//! and warnings.
 
 use anneal_client::v1;
 
 use crate::backup::Backup;
 
-/// The state of a move when the move was planned.
+/// How far any earlier attempt to migrate the stack had progressed when this plan was computed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Progress {
-    /// The previous owner still manages the stack.
+    /// The migration has not started, and the source system (Heat or Anneal) still manages the
+    /// stack.
     NotStarted,
-    /// An earlier command abandoned the stack, but did not finish the adoption.
+    /// An earlier migration was interrupted: the source system has abandoned the stack or begun to,
+    /// but the destination has not finished adopting the stack.
     Interrupted,
     /// Only the destination has a stack with this name, so the move is already complete.
     Finished,
 }
 
-/// A checked move of a stack.
+/// The plan for migrating a stack between Heat and Anneal, with the results of the preflight
+/// checks.
 pub struct Plan {
     pub name: String,
     pub progress: Progress,
-    /// The resources to adopt. A resource with `properties` will be updated after its adoption.
+    /// The resources to adopt. If a resource's `properties` list is not empty, those properties
+    /// will be updated after the adoption.
     pub resources: Vec<v1::PreviewResource>,
     /// The reasons why the stack cannot be moved.
     pub blockers: Vec<String>,

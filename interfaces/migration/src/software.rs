@@ -11,8 +11,8 @@ const CONFIGS: &str = "software_configs";
 const DEPLOYMENTS: &str = "software_deployments";
 const OUTPUTS: &str = "output_values";
 
-/// Adds the outputs of each deployment to an export from Heat. Heat keeps the deployments of an
-/// abandoned stack, so this works at any step of a move.
+/// Fetches the outputs of each software deployment from Heat, and adds them to `export`. Heat keeps
+/// the deployments of an abandoned stack, so this works at any step of a migration.
 pub(crate) async fn add_outputs(heat: &Heat<'_>, export: &mut Value) -> Result<(), Error> {
     for resource in objects_mut(export, is_deployment) {
         if let Some(found) = heat.object(DEPLOYMENTS, physical_id(resource)).await?
@@ -24,8 +24,9 @@ pub(crate) async fn add_outputs(heat: &Heat<'_>, export: &mut Value) -> Result<(
     Ok(())
 }
 
-/// Creates the configs and deployments of an export from Anneal in Heat, and writes their ids into
-/// the export. Reuses the objects that Heat has kept from an earlier move.
+/// Prepares a stack export for adoption by Heat, which stores software configs and deployments
+/// outside the stack. Creates these objects in Heat, and writes their ids into `export`. Reuses any
+/// that Heat still has from an earlier migration.
 pub(crate) async fn register(heat: &Heat<'_>, export: &mut Value) -> Result<(), Error> {
     for resource in objects_mut(export, |_| true) {
         let definition = decoded_data(resource, "definition");
@@ -53,7 +54,9 @@ async fn create_config(
     created_id(&heat.require("POST", CONFIGS, Some(&body)).await?["software_config"])
 }
 
-/// Records a completed deployment. Its config is empty, so that no agent runs the script again.
+/// Registers a completed software deployment in Heat, unless Heat still has it, and returns its id.
+/// A new deployment gets an empty config, so that the agent on the server does not run the script
+/// again.
 async fn register_deployment(heat: &Heat<'_>, resource: &Value) -> Result<String, Error> {
     let server = &resource["resource_data"]["server"];
     let found = heat.object(DEPLOYMENTS, physical_id(resource)).await?;

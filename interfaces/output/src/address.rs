@@ -23,7 +23,8 @@ fn word_length(text: &str) -> usize {
     let mut rest = text;
     loop {
         rest = rest.trim_start_matches(is_name_char);
-        // The next quote ends the key, because an encoded key never contains a quote.
+        // Skip an instance key such as `["eu"]` or `[0]`. A string key ends at the next quote,
+        // because encoded keys never contain quotes.
         let after_key = match rest.strip_prefix("[\"") {
             Some(key) => key.split_once('"').map(|(_, after)| after),
             None => (rest.strip_prefix('[')).map(|it| it.trim_start_matches(char::is_numeric)),
@@ -75,7 +76,8 @@ pub fn is_within(name: &str, argument: &str) -> bool {
     rest.is_some_and(|rest| rest.is_empty() || (is_module && rest.starts_with('.')))
 }
 
-/// Returns the name for an address. A suffix such as `:precondition` is kept.
+/// Converts a Terraform address to Anneal's resource name, keeping any suffix such as
+/// `:precondition`. Returns `None` if `argument` is not a valid address.
 fn encode(argument: &str) -> Option<String> {
     let suffix = argument
         .rfind(':')

@@ -5,7 +5,8 @@
 
 use anneal_client::{codes, v1};
 
-/// Reason codes of a blocked deletion that an operator can unblock by declaring the object absent.
+/// Codes for the reasons why a deletion is stuck. For these reasons, an operator can finish the
+/// deletion with `anneal resource resolve --absent`.
 const RESOLVABLE_DELETION_CODES: [&str; 5] = [
     codes::FAILED,
     "on_hold",

@@ -6,7 +6,8 @@ use std::collections::BTreeMap;
 use anneal_client::v1;
 use serde::Serialize;
 
-/// A stable code with its arguments.
+/// The machine-readable form of a message: a code that is stable across releases, and the named
+/// values that the message refers to.
 #[derive(Debug, Serialize)]
 pub(super) struct Coded {
     code: String,

@@ -22,7 +22,7 @@ const REASON_COLUMN: (&str, usize) = ("reason", 400);
 #[derive(Debug, Default)]
 pub struct ColumnWidths {
     names: Vec<String>,
-    /// Widths in characters.
+    /// The width of each column, in characters.
     widths: Vec<u16>,
 }
 

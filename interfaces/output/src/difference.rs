@@ -87,7 +87,8 @@ fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
 fn planned_side(change: &v1::PropertyChange) -> Side {
     match side(&change.after) {
         known if !change.unknown => known,
-        // Members of earlier releases do not report which parts are unknown.
+        // Replace only the unknown parts of the value. Older members send no `unknown_paths`, in
+        // which case the next arm shows the whole value as unknown.
         Side::Value(mut value) if !change.unknown_paths.is_empty() => {
             for path in &change.unknown_paths {
                 if let Some(part) = value.pointer_mut(path) {
@@ -189,7 +190,9 @@ fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, dep
     }
 }
 
-/// Truncates a long value to a window that starts shortly before the first difference.
+/// Truncates a long value so that the changed part stays visible. `same` is the number of leading
+/// characters that the old and new values share, and the excerpt starts shortly before that
+/// position.
 fn shorten(line: &str, same: usize) -> String {
     let characters = line.chars().count();
     if characters <= MAX_VALUE_CHARS {

@@ -13,7 +13,8 @@ const DETAIL_MARGIN: usize = 6;
 /// Maximum number of names in a warning or note. The plan itself lists every resource.
 const MAX_LISTED_NAMES: usize = 20;
 
-/// The effect of a plan on a resource, which combines the action with its uncertainty.
+/// The effect of a plan on a resource. Distinguishes certain actions, such as `Replace`, from
+/// possible actions, such as `MayReplace`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Effect {
     Import,
@@ -202,7 +203,8 @@ fn destruction_warnings(resources: &[v1::PreviewResource]) -> String {
     destruction_warning("will", &certain) + &destruction_warning("may", &possible)
 }
 
-/// Formats the warning that the stateful objects of the resources `names` will or may be destroyed.
+/// Formats the warning about destroying the stateful objects, such as volumes, of the resources
+/// `names`. `modal_verb` is "will" or "may". Returns an empty string if `names` is empty.
 pub(super) fn destruction_warning(modal_verb: &str, names: &[&str]) -> String {
     if names.is_empty() {
         return String::new();

@@ -127,7 +127,8 @@ pub(super) async fn existing_stack_name(
 }
 
 async fn stack_exists(ctx: &CliContext, client: &Client, name: &str) -> Outcome<bool> {
-    // A path such as `sites/web.yaml` is not a valid stack name.
+    // `name` may be a path such as `sites/web.yaml`. No stack can have an invalid name, so skip the
+    // request.
     if check_name("stack name", name).is_err() {
         return Ok(false);
     }

@@ -113,7 +113,8 @@ async fn try_open(url: &str) -> io::Result<()> {
         .stdout(Stdio::null())
         .stderr(Stdio::null());
     opener.status().await?;
-    // The opener has returned, but the browser may still be starting.
+    // The launcher, such as `xdg-open`, may exit before the browser has read the temporary page.
+    // Wait before returning, because dropping `page` deletes the file.
     sleep(BROWSER_STARTUP_TIME).await;
     Ok(())
 }

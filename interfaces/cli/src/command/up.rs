@@ -140,7 +140,8 @@ async fn refresh_and_wait(
     wait_mode: WaitMode,
 ) -> Outcome {
     warn_about_other_stacks(session, stack).await;
-    // Start the engine now, because the refresh also runs on it.
+    // With local state, let the embedded engine start work now. The drift check below needs that
+    // engine to read the objects.
     session.start_executing();
     let started = Instant::now();
     let goal = Goal::Converged {
@@ -161,8 +162,9 @@ async fn refresh_and_wait(
     }
     if !change.changed
         && let Some(converged) = converged_already(&session.client, stack, reply.revision).await?
-        // Also check the events. Even with an unchanged template, a data source may have returned a
-        // new value and caused resources to change.
+        // Before reporting "No changes", confirm from the events that no resource was changed. Even
+        // with an unchanged template, a data source may have returned a new value and caused
+        // updates.
         && is_untouched_since(&session.client, stack, reply.index).await
     {
         let headline = match refreshed.is_incomplete {

@@ -124,7 +124,8 @@ impl Add {
             Some(path) => read_input(path)?,
             None => self.url.unwrap_or_default(),
         };
-        // The client generates the key, so that no response ever contains a key.
+        // Generate the signing key here instead of on the server, so that the API never has to
+        // return a secret key.
         let signing_key = match &self.signing_key_file {
             Some(path) => read_input(path)?,
             None => format!("whsec_{}", STANDARD.encode(rand::random::<[u8; 32]>())),

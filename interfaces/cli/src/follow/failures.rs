@@ -67,7 +67,8 @@ impl FailureReport {
         self.causes.is_empty()
     }
 
-    /// Returns `true` if nothing has failed, and the stack only waits for held actions.
+    /// Returns `true` if no resource has failed, and the stack is blocked only by actions that
+    /// await an operator's approval.
     pub(super) fn only_needs_approval(&self) -> bool {
         self.held > 0 && !self.has_failures
     }
@@ -162,11 +163,11 @@ impl FailureReport {
     }
 }
 
-/// Returns the failure reason of a resource from a Terraform configuration, with the number of
-/// attempts removed. Returns `None` for other resources and other reasons.
+/// Returns the failure reason of a Terraform resource, without the attempt count at its start.
+/// Returns `None` for other resources, and for reasons without a count.
 ///
-/// The number would be misleading: a failed provisioner runs only once, but the checks that follow
-/// also count as attempts.
+/// The count would wrongly suggest that a failed provisioner ran several times. The provisioner
+/// runs only once, but the later checks of its outcome also count as attempts.
 fn without_attempts(resource: &v1::Resource) -> Option<String> {
     InstanceAddress::from_resource_name(&resource.name)?;
     let count = resource.reason_details.first();

@@ -59,7 +59,8 @@ pub(crate) struct CommittedChange<'a> {
     /// Whether to check for drift before reporting convergence, if the change looked up external
     /// objects. These are existing objects that Anneal reads but does not manage.
     pub(crate) refresh_external: bool,
-    /// For a deletion, a watch that was opened before the change was submitted.
+    /// When deleting a stack, an event stream that was opened before the request was sent. A stream
+    /// opened later could miss the events, which are deleted with the stack.
     pub(crate) deletion_watch: Option<Watch>,
 }
 
@@ -166,8 +167,8 @@ pub(crate) async fn finish_change(
     finish_with_goal(ctx, session, change, goal, wait_mode).await
 }
 
-/// Records whether the stack was already being deleted before a resource operation, and holds the
-/// watch on that deletion. If it was, the command waits for deletion instead of convergence.
+/// Whether the stack was being deleted before an operation such as `resource retry`, and the watch
+/// on that deletion. For such a stack, the command waits for the deletion instead of convergence.
 pub(crate) struct DeletionState(bool, Option<Watch>);
 
 /// Checks whether the stack is being deleted, and opens a watch if so.
@@ -395,7 +396,8 @@ async fn wait_for_goal(
                 }
                 break classify_result(ended, change, tracker);
             }
-            // A restarted embedded member listens on a different port, so retrying cannot succeed.
+            // Another process was running the embedded member, and has stopped. Do not retry: even
+            // if the member is restarted, it will listen on a different port.
             Err(Error::Unavailable(_)) if session.is_embedded() && !session.owns_member() => {
                 break WaitResult::MemberStopped;
             }
@@ -409,11 +411,11 @@ async fn wait_for_goal(
     Ok(end)
 }
 
-/// Processes the remaining events up to the last observed state of the stack.
+/// Processes the events that had not arrived yet when the wait ended.
 ///
-/// A stack snapshot can arrive before the events that led to it, and those events are needed to
-/// classify the result. Events after revision `newest` are ignored, and events that are no longer
-/// available are skipped.
+/// The watch can deliver the stack's final state before the events that led to that state. Those
+/// events are needed to tell success from a rollback or a superseding change. Events after revision
+/// `newest` are ignored, and events that are no longer available are skipped.
 async fn catch_up(
     mut missed: Watch,
     newest: u64,
@@ -424,7 +426,8 @@ async fn catch_up(
         match item {
             WatchItem::Event(event) if event.kind == "revised" && event.revision > newest => break,
             WatchItem::Event(event) if tracker.record(&event) => progress.event(&event)?,
-            // A progress marker means that all existing events have been delivered.
+            // The watch sends `Progress` after delivering all existing events, so no missed events
+            // remain.
             WatchItem::Progress(_) => break,
             WatchItem::Event(_) | WatchItem::Stack { .. } => {}
         }
@@ -435,7 +438,9 @@ async fn catch_up(
 /// Returns `true` if the events after the log entry `index` show that no resource was created,
 /// updated or deleted. Returns `false` if the events are unavailable.
 pub(crate) async fn is_untouched_since(client: &Client, stack: &StackName, index: u64) -> bool {
-    // Start one entry earlier, because a watch reports progress only when its cursor advances.
+    // The loop below needs a `Progress` item to finish, and a watch yields that item only when its
+    // cursor advances. Start before `index`, so that the cursor advances even if the log has no
+    // later entries.
     let start = Cursor::through(index.saturating_sub(1));
     let mut watch = client.watch(stack, From::After(start), false);
     let replay = async {

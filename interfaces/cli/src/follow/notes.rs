@@ -1,4 +1,5 @@
-//! Notes that read-only commands print after a stack's state, when the state alone would mislead.
+//! Notes that explain a stack's state in the output of read-only commands. For example, local state
+//! may list pending actions although no process is running them.
 
 use anneal_client::{Goal, Read, StackName};
 

@@ -49,8 +49,8 @@ async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> b
     }
 }
 
-/// Suggests the command that continues a change on an embedded cluster. The hint is never `anneal
-/// up`, which would submit a different revision.
+/// Suggests the command that resumes an unfinished change in local state, where work stops when the
+/// CLI exits. Never suggests `anneal up`, which would submit a different revision.
 pub(super) fn continuation_hint(stack: &StackName, goal: Goal) -> String {
     let name = &stack.name;
     match goal {

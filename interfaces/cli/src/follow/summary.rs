@@ -52,10 +52,11 @@ impl ResourceEffect {
             (Self::Created | Self::Replaced, Self::Deleted)
             | (Self::Deleted | Self::Replaced, Self::Created | Self::Updated) => Self::Replaced,
             (Self::Created, Self::Updated) => Self::Created,
-            // An import is always followed by an update, which may be a no-op.
+            // Every import is followed by an update event, even if the object is unchanged. Keep
+            // reporting the resource as imported.
             (Self::Imported, Self::Updated) => Self::Imported,
-            // When a resource returns to an earlier instance, the newer instance is deleted. The
-            // resource itself still exists, so do not report a deletion.
+            // The resource went back to an earlier object that still existed. This deletion removes
+            // only the newer object, so keep reporting the resource as reused.
             (Self::Reused, Self::Deleted) => Self::Reused,
             (_, next) => next,
         }
@@ -82,10 +83,11 @@ pub(super) fn changes_resource(event: &v1::Event) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct ChangeSummary {
     resources: BTreeMap<String, ResourceEffect>,
-    /// Whether the whole stack is being deleted, in which case a deletion is never part of a
-    /// replacement.
+    /// Whether the whole stack is being deleted. If so, the summary never combines a resource's
+    /// create and delete events into a replacement.
     is_stack_deletion: bool,
-    /// Whether more resources changed than are tracked by name.
+    /// Whether more than `MAX_TRACKED_RESOURCES` resources changed, so that the summary is
+    /// incomplete.
     truncated: bool,
     /// Whether the change found external objects, which Anneal only reads.
     pub(super) found_external: bool,

@@ -14,9 +14,11 @@ const MAX_RECORDED_FAILURES: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct ChangeTracker {
     cursor: Cursor,
-    /// Log index of the change itself. The change may complete within that same log entry.
+    /// Index of the Raft log entry that committed the change. That same entry may already produce
+    /// the events that complete the change.
     change_index: u64,
-    /// Whether any revision satisfies the goal.
+    /// Whether the command waits for the stack in general instead of a specific revision. If so,
+    /// newer revisions do not supersede the change.
     accepts_any_revision: bool,
     /// Whether the goal is convergence, as opposed to a pause or deletion.
     for_convergence: bool,
@@ -24,21 +26,23 @@ pub(super) struct ChangeTracker {
     halted: Option<String>,
     failures: Vec<(String, String)>,
     newer_revision: Option<RevisionEffect>,
-    /// The latest revision that the cluster created automatically as a further step of the change
-    /// being tracked, or 0 if none. Unlike a revision from a user, such a revision does not
-    /// supersede the change.
+    /// The cluster applies some changes in several steps, and creates a revision for each step.
+    /// This field holds the latest such revision, or 0 if none. Unlike a revision submitted by a
+    /// user, such a revision does not supersede the tracked change.
     pub(super) continued_revision: u64,
     pub(super) summary: ChangeSummary,
 }
 
-/// The effect of a newer revision on the awaited revision.
+/// The outcome of the revision that the command is waiting for, once the stack has moved on to a
+/// newer revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RevisionEffect {
     /// The awaited revision failed and the stack rolled back automatically.
     RolledBack,
     /// The awaited revision had already converged.
     AlreadyConverged,
-    /// The awaited revision never converged. Holds a description of the newer revision.
+    /// A newer revision was submitted before the revision that the command is waiting for had
+    /// converged. Holds a description of the newer revision.
     Superseded(String),
 }
 
@@ -77,7 +81,8 @@ impl ChangeTracker {
                 .failures
                 .push((event.resource.clone(), event.text.clone())),
             "halted" => self.halted = Some(event.text.clone()),
-            // Resubmitting the same template clears earlier failures.
+            // An `unchanged` event means that the same template was submitted again. That clears
+            // the stack's earlier failures, so forget them here too.
             "unchanged" => (self.halted, self.failures) = (None, Vec::new()),
             "converged" => self.converged = true,
             "revised" if event.goes_on && self.newer_revision.is_none() => {
@@ -125,7 +130,8 @@ impl ChangeTracker {
 /// rollback only in the event text.
 fn is_rollback(event: &v1::Event) -> bool {
     match event.revision {
-        // FROZEN: this is the exact text that release `ece02ab` sends.
+        // FROZEN: events from release `ece02ab` have no revision number, so match the exact text
+        // that the release sends for a rollback.
         0 => event.text.contains("back to revision"),
         _ => event.back_to > 0,
     }

@@ -40,8 +40,8 @@ struct PendingDocument {
     text: Text,
     /// The directory against which the document's paths are resolved.
     base: PathBuf,
-    /// The `base` directory as a string prefix. The files that this document includes are submitted
-    /// under names that start with this prefix.
+    /// The prefix for the names under which this document's includes are submitted. For example, if
+    /// `lib/a.yaml` includes `b.yaml`, the file is submitted as `lib/b.yaml`.
     folder: String,
     /// Canonical paths of the templates in the include chain, ending with this document.
     chain: Vec<PathBuf>,
@@ -60,7 +60,8 @@ impl<'l> IncludedFiles<'l> {
 
     /// Reads all files that `text` includes, resolving paths against `base`.
     pub(super) fn read_all(&mut self, text: &Text, base: &Path) {
-        // Breadth-first, so that each file is found at its smallest depth.
+        // Traverse the includes breadth-first. A file that is included in several places is then
+        // first reached by its shortest chain, and that depth counts against `MAX_DEPTH`.
         let mut queue = VecDeque::from([PendingDocument {
             text: text.clone(),
             base: base.to_owned(),

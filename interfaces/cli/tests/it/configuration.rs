@@ -82,8 +82,8 @@ fn config_check_reports_effective_values_and_sources() {
     assert_setting("learner", "false", "ANNEAL_LEARNER");
     assert_setting("max-nesting", "\"70\"", "ANNEAL_MAX_NESTING");
     assert_setting("listen", "\"127.0.0.1:7400\"", "default");
-    // The two options are mutually exclusive, so the environment variable overrides the file's
-    // option.
+    // `encryption-key-command` and `encryption-key-file` are mutually exclusive. Setting the first
+    // in the environment therefore unsets the second, which comes from the file.
     assert_setting(
         "encryption-key-command",
         "\"***\"",

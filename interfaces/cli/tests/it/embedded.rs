@@ -265,7 +265,8 @@ fn run_ok(directory: &Path, arguments: &[&str]) -> String {
 #[test]
 fn interrupted_up_finishes_running_actions_and_can_be_resumed() {
     let directory = directory();
-    // Sleep longer than the shutdown grace period of a member in a multi-member cluster.
+    // Make the action outlast the grace period that a regular cluster member allows at shutdown.
+    // The embedded member must still wait for the action to finish.
     write(
         &directory,
         "slow.yaml",

@@ -393,7 +393,8 @@ resources:
 ",
     );
     let dir = directory.path();
-    // All events for `v` may be produced by the same log entry that contains the change.
+    // The output must include `v created`, even though `v` may be created by the same log entry
+    // that commits the change.
     let up = ["f created", "shop converged", "shop revised", "v created"];
     let down = [
         "f instance deleted",

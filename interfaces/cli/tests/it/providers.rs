@@ -13,8 +13,8 @@ struct Home(TempDir);
 impl Home {
     fn new() -> Self {
         let home = Self(tempfile::tempdir().unwrap());
-        // An empty block disables the default installation methods, which fall back to the public
-        // registry.
+        // Keep the test away from the public Terraform registry. An empty `provider_installation`
+        // block disables the default installation methods, which would fall back to that registry.
         fs::write(
             home.path().join("settings.tfrc"),
             "provider_installation {}",

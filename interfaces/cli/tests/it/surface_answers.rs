@@ -131,7 +131,8 @@ const COMMAND_LINES: &[&str] = &[
     "up web -f missing.yaml",
     "down gone",
     "down",
-    // A created token is random, so `access.rs` covers the success case.
+    // Use an invalid role. A successful command prints a random token, which cannot be compared
+    // with a golden file, so `access.rs` covers that case.
     "token create --role boss",
     "token list",
     "token revoke a1b2c3d4",

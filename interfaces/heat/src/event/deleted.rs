@@ -1,4 +1,5 @@
-//! Finds deleted nested stacks through the events of their resources.
+//! Looks up a deleted nested stack by searching the root stack's event history for the resources
+//! that the nested stack contained.
 
 use super::read;
 use crate::{

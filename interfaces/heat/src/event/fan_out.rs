@@ -10,10 +10,12 @@ use anneal_proto::v1;
 use super::translate::{HeatEvent, Rank, STATE_CHANGED, event_position, translate_event};
 use crate::formatting::HeatState;
 
-/// Stack actions that Heat reports for every resource.
+/// Actions that the cluster records once for the whole stack, but for which Heat clients expect an
+/// event for every resource.
 const FAN_OUT_ACTIONS: [&str; 4] = ["suspend", "resume", "check", "snapshot"];
 
-/// Returns whether `event` belongs to a stack action that Heat reports for every resource.
+/// Returns whether `event` is a stack-level event, such as a suspend, that must be expanded into a
+/// Heat event for each resource.
 pub(super) fn is_fan_out_event(event: &v1::Event) -> bool {
     event.resource.is_empty() && FAN_OUT_ACTIONS.contains(&&*event.action)
 }
@@ -36,10 +38,12 @@ pub(super) fn expand_events(events: Vec<v1::Event>) -> Vec<HeatEvent> {
 #[derive(Default)]
 struct EventExpander {
     output: Vec<HeatEvent>,
-    /// The latest event of each existing object, by instance id. A resource has two instances
-    /// during a replacement.
+    /// The latest event of each object that exists at this point in the history. Keyed by instance
+    /// id instead of resource name, because a resource has both an old and a new object during a
+    /// replacement.
     existing: BTreeMap<u64, v1::Event>,
-    /// The stack action in progress, and the resources that still need a completion event.
+    /// The stack-wide action in progress, such as a suspend, and the resources for which that
+    /// action's end event has not been emitted yet.
     current_action: Option<(HeatState, BTreeMap<String, v1::Event>)>,
 }
 

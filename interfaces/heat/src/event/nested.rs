@@ -75,8 +75,8 @@ fn is_in_scope(stack: &HeatStack, scope: &EventScope, path: &str, depth: usize) 
     }
 }
 
-/// Returns the nested stacks that have no action in progress, considering `paths` and their
-/// siblings.
+/// Returns the paths of nested stacks that have no action in progress. Lists the parent stack of
+/// each entry in `paths`, so the result may also include siblings of those entries.
 async fn idle_nested_stacks(
     call: &Call,
     stack: &HeatStack,
@@ -118,10 +118,10 @@ struct NestedEventBuilder {
     action: String,
     /// The first failure during the root stack's current action.
     first_failure: Option<String>,
-    /// Unfinished actions, by nested stack path such as `group/`.
+    /// The action in progress for each nested stack, keyed by the stack's path, such as `group/`.
     in_progress: BTreeMap<String, NestedAction>,
-    /// Paths of the nested stacks seen so far. Each nested stack also appears as a resource of its
-    /// parent stack. The events of that resource are synthesized, instead of copied from the
+    /// Paths of the nested stacks seen so far. Heat also shows each nested stack as a resource in
+    /// its parent. For these resources, the builder synthesizes events instead of using the
     /// cluster's events.
     nested_paths: BTreeSet<String>,
     /// Resources that have had at least one event.
@@ -150,8 +150,9 @@ impl NestedEventBuilder {
 
     /// Processes an event of the root stack.
     fn push_root_event(&mut self, mut heat_event: HeatEvent) {
-        // A deletion starts with two events, so skip the duplicate. In earlier releases the first
-        // event carried no action.
+        // The cluster emits two events in the same log entry when a deletion starts, and both map
+        // to the same Heat state. Skip the second. (In earlier releases, the first event carried no
+        // action.)
         let previous = self
             .events
             .iter()
@@ -229,7 +230,8 @@ impl NestedEventBuilder {
             let state = HeatState::new(&nested_action.action, status);
             let failure = nested_action.failures.iter().next();
             let failure = failure.map(|(name, failure)| (name.as_str(), failure));
-            // Deeper stacks finish before their parents.
+            // The slot (sort offset) decreases with the nesting level, so that the end event of a
+            // nested stack sorts before that of its parent.
             self.emit_pair(
                 &path,
                 &nested_action.last_event,
@@ -267,8 +269,8 @@ impl NestedEventBuilder {
             state: state.clone(),
             reason,
         };
-        // The resource in the parent stack starts before its nested stack does, and finishes after
-        // it.
+        // Heat reports a nested stack twice: as a resource in its parent (`outer`), and as a stack
+        // (`inner`). Order the two events so that the resource starts first and finishes last.
         let (outer, inner) = match state.is_in_progress() {
             true => (first_slot, first_slot + 1),
             false => (first_slot + 1, first_slot),

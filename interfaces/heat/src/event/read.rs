@@ -29,8 +29,8 @@ pub(super) async fn fetch_all(
     loop {
         let page = call.member.events().list(request.clone()).await;
         let page = page.map_err(ApiError::for_stack(&stack.name))?.into_inner();
-        // Use the in-progress actions from the first page, so that an action that ends during
-        // pagination is duplicated rather than lost.
+        // Keep the list of in-progress actions from the first page only. An action that ends during
+        // pagination may then appear twice, as in progress and as an event, but is never missed.
         in_progress.get_or_insert(page.under_way);
         all.extend(page.events);
         if page.next_page_token.is_empty() {
@@ -43,10 +43,10 @@ pub(super) async fn fetch_all(
 
 /// Specifies how far back in the history a listing must reach.
 pub(super) enum Lookback<'a> {
-    /// Go back to this position.
+    /// Fetch all events from the newest back to this position.
     To(EventPosition),
-    /// Go back until this many events match the predicate. If a position is given, only events
-    /// before it are counted.
+    /// Fetch older events until the given number of them match the predicate. If the
+    /// `EventPosition` is set, only events older than that position count.
     Count(
         usize,
         Option<EventPosition>,
@@ -80,15 +80,17 @@ pub(super) async fn fetch_recent(
             return Ok(None);
         }
         let is_last_page = page.next_page_token.is_empty();
-        // One log entry can produce several events, and the page may hold only some of those of its
-        // oldest entry. `since` is the first log index whose events are known to be complete.
+        // A Raft log entry can produce several events, so a page may end in the middle of an entry.
+        // Treat the oldest fetched entry as incomplete: `since` is the first log index whose events
+        // have all been fetched.
         let since = match events.last() {
             Some(last) if !is_last_page => last.index + 1,
             _ => 0,
         };
         let is_enough = match lookback {
             Lookback::To(position) => since <= position.0,
-            // Too few events to reach `count`: each cluster event yields at most two Heat events.
+            // Each cluster event yields at most two Heat events, so the events fetched so far
+            // cannot yield `count`. Skip translating them, and fetch another page.
             Lookback::Count(count, ..) if events.len() * 2 < count => false,
             Lookback::Count(_, Some(before), _) if since > before.0 => false,
             Lookback::Count(count, _, is_wanted) => {
@@ -108,16 +110,17 @@ pub(super) async fn fetch_recent(
     }
 }
 
-/// Translates `events`, which must be newest first. Results before log index `since` are dropped,
-/// because they may be incomplete.
+/// Converts cluster `events`, which must be newest first, to Heat events. Drops the events before
+/// log index `since`, because their log entry may have been fetched only partially.
 fn translate_since(events: &[v1::Event], since: u64) -> Vec<HeatEvent> {
     let mut translated = fan_out::expand_events(events.iter().rev().cloned().collect());
     translated.retain(|heat_event| heat_event.position.0 >= since);
     translated
 }
 
-/// Returns whether `event` can be translated without earlier events. Nested stacks, stack failures
-/// and stack-wide actions all depend on the earlier history.
+/// Returns whether `event` can be converted to Heat events without reading earlier events. Earlier
+/// events are needed for nested stacks, for stack failures, and for actions such as suspend that
+/// are reported for every resource.
 fn is_self_contained(event: &v1::Event) -> bool {
     let is_nested = event.nests || event.resource.contains('/');
     let has_failed = event.resource.is_empty() && event.action_status == "failed";

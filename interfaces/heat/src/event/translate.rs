@@ -31,32 +31,35 @@ impl HeatEvent {
 /// numbers, so each must fit in 48 bits.
 pub(super) type EventPosition = (u64, u64);
 
-/// Number of sort positions (slots) reserved for each event. The extra slots hold the events
-/// synthesized for its enclosing nested stacks.
+/// Number of sort positions (slots) reserved for each event. The spare positions let the
+/// synthesized start and end events of nested stacks sort directly before and after the event.
 pub(super) const SLOTS_PER_EVENT: u64 = 256;
-/// The slot of the event itself, in the middle of its reserved range. The start events of enclosing
-/// nested stacks use lower slots, and their end events use higher slots.
+/// Offset of an event within its range of `SLOTS_PER_EVENT` sort positions. The event sits in the
+/// middle, so that the start events of enclosing nested stacks can sort before the event, and their
+/// end events after it.
 pub(super) const BASE_SLOT: u64 = SLOTS_PER_EVENT / 2;
-/// Maximum number of per-resource events derived from a single cluster event.
+/// Number of resources whose events can be ordered when a stack-wide event, such as a suspend, is
+/// expanded into an event for each resource.
 const MAX_FAN_OUT: u64 = 1 << 20;
 /// A sequence number that sorts after all real events of a log entry.
 const LAST_SEQUENCE: u32 = (1 << 18) - 1;
 
-/// Order of the Heat events derived from a single cluster event.
+/// A single cluster event can expand into several Heat events. The variants list the kinds of these
+/// events in sort order.
 #[derive(Clone, Copy)]
 pub(super) enum Rank {
-    /// The action starts.
+    /// The event that reports the start of the action, such as `CREATE_IN_PROGRESS`.
     Start,
-    /// A stack-wide action starts on each resource.
+    /// A resource's start event for an action on the whole stack, such as `SUSPEND_IN_PROGRESS`.
     ResourceStart,
-    /// A stack-wide action ends on each resource.
+    /// A resource's end event for an action on the whole stack, such as `SUSPEND_COMPLETE`.
     ResourceEnd,
-    /// The action ends.
+    /// The event that reports the end of the action, such as `CREATE_COMPLETE`.
     End,
 }
 
-/// Returns the position of a Heat event derived from `event`. `number` distinguishes events of the
-/// same rank.
+/// Returns the sort key of a Heat event that is derived from the cluster event `event`. Heat events
+/// from the same cluster event are ordered by `rank`, and then by `number`.
 pub(super) fn event_position(event: &v1::Event, rank: Rank, number: u64) -> EventPosition {
     position_in_entry(event.index, event.sequence, rank, number)
 }
@@ -69,7 +72,8 @@ fn position_in_entry(index: u64, sequence: u32, rank: Rank, number: u64) -> Even
     )
 }
 
-/// Returns the position of another slot reserved for the same event.
+/// Returns a sort position near `position`, for a synthesized event. Each event owns a range of
+/// `SLOTS_PER_EVENT` positions, and `slot` is the offset within that range.
 pub(super) fn with_slot(position: EventPosition, slot: u64) -> EventPosition {
     (
         position.0,
@@ -156,8 +160,9 @@ fn is_rejected_signal(event: &v1::Event) -> bool {
     event.kind == "signalled" && event.argument("id") == Some(SUSPENDED_SIGNAL_ID)
 }
 
-/// Returns the state to report for a resource that is waiting at a hook. A hook does not change
-/// the state.
+/// Returns the Heat state of a resource that is paused at a hook. A hook does not change the state,
+/// so this function infers the last completed action from the hook's name. For example,
+/// `pre-create` yields `INIT_COMPLETE`.
 fn state_at_hook(event: &v1::Event) -> HeatState {
     let action = match event.argument("hook") {
         Some("pre-create") => "init",
@@ -196,8 +201,8 @@ fn event_state(event: &v1::Event) -> Option<HeatState> {
         "approval_required" => match &*event.code {
             "replacement_held" | "cascade_held" => HeatState::new("update", "failed"),
             "deletion_held" => HeatState::new("delete", "failed"),
-            // A drift repair awaits approval. The resource still counts as settled, so report a
-            // failed check instead of a failed update.
+            // The action that awaits approval would repair drift. No update of the resource is
+            // pending, so report `CHECK_FAILED` instead of `UPDATE_FAILED`.
             _ => HeatState::new("check", "failed"),
         },
         _ if is_rejected_signal(event) => HeatState::new("suspend", "complete"),

@@ -13,13 +13,13 @@ use crate::{
 };
 
 const ENTITY_NAME: &str = "Software Config";
-/// Fields that are added to every input or output that omits them, as `(list name, field, default
-/// value)`.
+/// Defaults for the entries of a software config's `inputs` and `outputs` lists, as `(list name,
+/// field, default value)`.
 const IO_DEFAULTS: [(&str, &str, Value); 2] = [
     ("inputs", "default", Value::Null),
     ("outputs", "error_output", Value::Bool(false)),
 ];
-/// The fields of a config other than its name.
+/// The JSON fields that define a software config in Heat's API, apart from `name`.
 const CONFIG_FIELDS: [&str; 5] = ["group", "config", "inputs", "outputs", "options"];
 
 /// Handles `POST /software_configs`.
@@ -49,8 +49,8 @@ pub(crate) async fn create(call: Call) -> ApiResult {
     )
 }
 
-/// Looks up a config by id. A deployment's id resolves to the derived config that was sent to its
-/// server.
+/// Looks up a software config by id. Also accepts a deployment's id, which identifies the config as
+/// it was sent to that deployment's server (Heat's "derived config").
 pub(super) async fn find_config(call: &Call, id: &str) -> Result<Software, ApiError> {
     let types: Vec<&str> = CONFIG_TYPES
         .iter()
@@ -140,7 +140,8 @@ impl Software {
     }
 }
 
-/// Fills in the default fields of an input or output.
+/// Fills in the missing or null fields of a software config's input or output: `type`,
+/// `description`, and the additional field `name`.
 fn fill_defaults(variable: &mut Value, (name, default): (&str, &Value)) {
     let Some(variable) = variable.as_object_mut() else {
         return;

@@ -23,7 +23,8 @@ use crate::{
 const ENTITY_NAME: &str = "Software Deployment";
 /// The fields of a standalone deployment that a client can update.
 const UPDATABLE_FIELDS: [&str; 3] = ["config_id", "input_values", "action"];
-/// Prefix of the built-in inputs that every deployment has.
+/// Prefix of the inputs that are added to every software deployment automatically, such as
+/// `deploy_action`.
 const BUILTIN_INPUT_PREFIX: &str = "deploy_";
 const ACTION: &str = "deploy_action";
 const STATUS_CODE: &str = "deploy_status_code";
@@ -87,7 +88,9 @@ fn has_final_status(body: &JsonObject) -> bool {
     status.is_some_and(|status| status != "IN_PROGRESS")
 }
 
-/// Merges the fields of a request into the spec of a standalone deployment.
+/// Merges the request `body` into `spec`, the stored fields of a software deployment that was
+/// created through the API. If the request has a `config_id`, also copies that config's definition
+/// into `spec`.
 async fn merge_into_spec(
     call: &Call,
     body: &JsonObject,
@@ -145,8 +148,11 @@ async fn find_deployment(call: &Call, id: &str) -> Result<Software, ApiError> {
     call.find_software(id, &DEPLOYMENT_TYPES, ENTITY_NAME).await
 }
 
-/// Signals the deployment if the request reports a final status, and waits until the signal is
-/// processed. Otherwise waits until the deployment has started.
+/// Applies the `status` field of a request to a software deployment.
+///
+/// `COMPLETE` or `FAILED` is sent to the deployment's resource as a signal, and the function waits
+/// until the signal is processed. With `IN_PROGRESS` or no status, the function only waits until
+/// the deployment has started.
 async fn apply_status(
     call: &Call,
     body: &JsonObject,
@@ -155,7 +161,8 @@ async fn apply_status(
     let failed = match body.get("status").and_then(Value::as_str) {
         Some("COMPLETE") => false,
         Some("FAILED") => true,
-        // Wait until the server's agent can see the deployment.
+        // The request reports no result, so no signal is sent. Only wait until the deployment has
+        // started, so that the agent on the server can fetch it.
         None | Some("IN_PROGRESS") => return wait_until_started(call, deployment).await,
         Some(other) => {
             let text = format!("status: expected COMPLETE, IN_PROGRESS or FAILED, not {other:?}");
@@ -180,8 +187,9 @@ async fn apply_status(
         ..Default::default()
     };
     call.member.signals().send(request).await?;
-    // Reload the deployment before waiting for it to end. A signal reopens a deployment that had
-    // already ended, so the old copy could end the wait too early.
+    // Reload the deployment before waiting for the signal to be processed. If the deployment had
+    // already ended, the signal has reopened it, but the stale copy would still satisfy
+    // `has_ended`.
     let reloaded = find_deployment(call, &deployment.id).await?;
     poll_until(call, reloaded, Software::has_ended).await
 }
@@ -323,8 +331,8 @@ impl Software {
         })))
     }
 
-    /// Builds a spec for a deployment that belongs to a regular stack, in the form that a client
-    /// would have sent to create a standalone deployment.
+    /// Reconstructs the API request that would create an equivalent software deployment. Used for
+    /// deployments that were declared in a template, which have no stored request.
     fn equivalent_spec(&self) -> JsonObject {
         let mut action = Value::from("CREATE");
         let mut values = JsonObject::new();

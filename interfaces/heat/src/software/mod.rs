@@ -42,39 +42,45 @@ const DEPLOYMENT_GROUP_TYPES: [&str; 2] = [
     "OS::Heat::SoftwareDeploymentGroup",
     "OS::Heat::StructuredDeploymentGroup",
 ];
-/// Used both as the tag of a stack that holds a standalone config or deployment, and as the name of
-/// its only resource.
+/// A software config or deployment created through the API is stored as a hidden stack with a
+/// single resource. This string is both that stack's tag and the resource's name.
 const STANDALONE: &str = "software";
-/// The parameter of a standalone stack that stores the client's request.
+/// Name of the stack parameter that stores the client's API request. Used in the hidden stack that
+/// represents a software config or deployment created through the API.
 const SPEC_PARAMETER: &str = "asked";
 /// Name of the hidden stack parameter that stores a deployment's config if the config contains
 /// secrets. [`SPEC_PARAMETER`] then holds only the config's name, because users with the viewer
 /// role can read that parameter.
 const SECRET_CONFIG: &str = "secret_config";
 
-/// Returns whether the deployment's config is stored in [`SECRET_CONFIG`].
+/// Returns whether a software deployment's config contains secrets, and is therefore stored in the
+/// hidden parameter [`SECRET_CONFIG`] instead of in `spec`.
 fn has_secret_config(spec: &JsonObject) -> bool {
     let definition = spec.get("definition");
     definition.is_some_and(|definition| definition[SECRET_CONFIG] == true)
 }
 
-/// Returns the name prefix of the stacks that hold standalone deployments for `server`.
+/// Each software deployment created through the API is stored in its own hidden stack. Returns the
+/// name prefix that these stacks share for `server`.
 pub fn deployment_stack_prefix(server: &str) -> String {
     format!("software-deployment-{:016x}-", fnv1a(server))
 }
 
-/// Returns the API id of a config or deployment.
+/// Returns the UUID that identifies a software config or deployment in the Heat API. The UUID
+/// encodes the stack's id and a hash of the resource's name.
 fn software_id(uids: UuidCodec, stack: &HeatStack, resource: &v1::Resource) -> String {
     uids.encode(stack.id, path_id(&resource.name))
 }
 
-/// Returns the API id of the standalone config or deployment in the given stack.
+/// Returns the UUID of a software config or deployment that was created through the API. `stack` is
+/// the id of the hidden stack that stores the object.
 fn standalone_id(uids: UuidCodec, stack: u64) -> String {
     uids.encode(stack, path_id(STANDALONE))
 }
 
-/// Returns the physical id reported to Heat clients. For configs and deployments this is the API
-/// id, because clients use it to fetch them.
+/// Returns the physical id reported to Heat clients. For a software config or deployment, returns
+/// the UUID from `software_id` instead, because clients use the physical id to fetch the object
+/// through the API.
 pub(crate) fn physical_id(uids: UuidCodec, stack: &HeatStack, resource: &v1::Resource) -> String {
     let mut software = CONFIG_TYPES.iter().chain(&DEPLOYMENT_TYPES);
     match !resource.physical_id.is_empty() && software.any(|name| *name == resource.r#type) {
@@ -88,7 +94,8 @@ struct Software {
     id: String,
     stack: HeatStack,
     resource: v1::Resource,
-    /// The client's request for a standalone object. `None` for a resource of a regular stack.
+    /// The fields of the API request that created this software config or deployment. `None` if the
+    /// object was declared in a stack's template instead.
     spec: Option<JsonObject>,
 }
 
@@ -107,8 +114,8 @@ impl Software {
         }
     }
 
-    /// Builds the error for an attempt to modify a config or deployment that belongs to a regular
-    /// stack.
+    /// Builds the error for a request to modify a software config or deployment that was declared
+    /// in a template. Such an object can be changed only by updating its stack.
     fn managed_by_stack_error(&self) -> ApiError {
         let (name, stack) = (&self.resource.name, &self.stack.name);
         let text =
@@ -116,7 +123,8 @@ impl Software {
         ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text)
     }
 
-    /// Deletes a standalone config or deployment.
+    /// Deletes a software config or deployment that was created through the API, by deleting the
+    /// hidden stack that stores it. Fails for an object that was declared in a template.
     async fn delete(self, call: &Call) -> ApiResult {
         if self.spec.is_none() {
             return Err(self.managed_by_stack_error());
@@ -149,8 +157,11 @@ fn field_or(body: &JsonObject, name: &str, default: Value) -> Value {
     value.cloned().unwrap_or(default)
 }
 
-/// Creates or updates the stack of a standalone config or deployment, and returns the stack's id.
-/// `properties` derives the resource's properties from `spec`.
+/// Creates or updates the hidden stack that stores a software config or deployment created through
+/// the API. Returns the stack's id.
+///
+/// `spec` holds the client's request, and becomes a stack parameter. The stack's only resource gets
+/// `properties`, whose expressions read that parameter.
 async fn submit_standalone(
     call: &Call,
     (name, mut mode): (&str, SubmitMode),
@@ -172,20 +183,23 @@ async fn submit_standalone(
         body["template"]["parameters"][SECRET_CONFIG] = json!({ "type": "json", "hidden": true });
         match secret_config {
             Some(config) => body["parameters"][SECRET_CONFIG] = config,
-            // An update without a new config keeps the stored value.
+            // The update supplies no new secret config. Submit a patch, which keeps the current
+            // value of the omitted `SECRET_CONFIG` parameter.
             None => mode = SubmitMode::Patch,
         }
     }
     let body = crate::stack::show::into_object(body);
     let mut submission = Submission::from_body(call, body, name, mode)?;
-    // Do not halt on failure: a client may report success after it has reported a failure.
+    // A client may report a software deployment as failed, and later as complete. The stack must
+    // not halt on the failure, so that the later report can still take effect.
     let options = submission.header.options.get_or_insert_default();
     options.set_on_failure(v1::OnFailure::Continue);
     let reply = call.member.stacks().submit(submission.chunks()).await?;
     Ok(reply.into_inner().stack_id)
 }
 
-/// Returns a `get_param` expression for a field of the stored request.
+/// Returns a template expression that reads the field `name` of the client's API request, which is
+/// stored in the stack parameter `SPEC_PARAMETER`.
 fn spec_field(name: &str) -> Value {
     json!({ "get_param": [SPEC_PARAMETER, name] })
 }

@@ -112,7 +112,8 @@ pub(crate) async fn fetch_all_stacks(
     fetch_stacks(call, request, usize::MAX).await
 }
 
-/// Fetches up to `limit` stacks after the query's marker, newest first.
+/// Fetches a page of up to `limit` stacks, newest first. The page starts after the stack whose id
+/// is in the `marker` query parameter.
 async fn fetch_newest(
     call: &Call,
     request: v1::ListStacksRequest,
@@ -121,7 +122,8 @@ async fn fetch_newest(
     let after_id = match call.query("marker").map(|marker| call.uids.decode(marker)) {
         None => 0,
         Some(Some((id, 0))) => id,
-        // The marker is not the id of a root stack in this cluster.
+        // The pagination `marker` is not the id of a root stack in this cluster, so return an empty
+        // page.
         Some(_) => return Ok(Vec::new()),
     };
     let request = v1::ListStacksRequest {
@@ -152,7 +154,8 @@ async fn fetch_stacks(
     }
 }
 
-/// Inserts each stack's nested stacks after it, recursively.
+/// Returns `stacks` and all their nested stacks in depth-first order, with each parent before its
+/// children.
 async fn with_nested(call: &Call, stacks: Vec<HeatStack>) -> Result<Vec<HeatStack>, ApiError> {
     let mut all = Vec::new();
     let mut pending: Vec<HeatStack> = stacks.into_iter().rev().collect();
@@ -222,7 +225,8 @@ fn sort_and_paginate(
         None => 0,
         Some(marker) => {
             let index = stacks.iter().position(|stack| stack.uid == marker);
-            // If the marker's stack has been deleted, return an empty page.
+            // `marker` is the id of the last stack on the previous page. If that stack has been
+            // deleted since, return an empty page.
             index.map_or(stacks.len(), |index| index + 1)
         }
     };

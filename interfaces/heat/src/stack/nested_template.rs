@@ -5,7 +5,8 @@ use anneal_proto::v1;
 use anneal_template::{Limits, document, folder_of, override_file, resolve_path};
 use serde_json::{Map, Value, json};
 
-/// Group properties that hold the member definition.
+/// The properties in which a group declares the resource to replicate: `resource_def` for
+/// `OS::Heat::ResourceGroup`, and `resource` for `OS::Heat::AutoScalingGroup`.
 const MEMBER_PROPERTIES: [&str; 2] = ["resource_def", "resource"];
 
 /// Returns the template of the nested stack at `path`. Returns `None` for a group, which has no
@@ -18,11 +19,13 @@ pub(super) fn find_template(export: &Value, path: &str) -> Option<Value> {
     level.template
 }
 
-/// The root stack or a nested stack of an export.
+/// A single level in an exported stack's hierarchy: the root stack, a nested template or a resource
+/// group.
 pub(super) struct NestingLevel {
-    /// The template, or `None` for a group.
+    /// The stack's template. `None` for a group such as `OS::Heat::ResourceGroup`, which has no
+    /// template of its own.
     pub(super) template: Option<Value>,
-    /// The definition of the resource that expands to this stack.
+    /// The resource definition that declares this nested stack in its parent.
     resource: Value,
     /// The base directory for relative file names.
     folder: String,
@@ -40,7 +43,8 @@ impl NestingLevel {
         }
     }
 
-    /// Returns the nested stack that the resource or group member `name` expands to.
+    /// Descends one nesting level, to the stack declared by `name`. `name` is a resource in this
+    /// level's template or, if this level is a resource group, an element of the group.
     pub(super) fn child(&self, export: &Value, name: &str) -> Self {
         let resource = match &self.template {
             Some(template) => match template.get("Resources") {
@@ -63,7 +67,8 @@ impl NestingLevel {
         }
     }
 
-    /// Returns the type of the resource that expands to this stack, after applying an alias.
+    /// Returns the type of the resource that declares this nested stack. If the environment's
+    /// `resource_registry` maps that type to another name, returns the mapped name.
     pub(super) fn type_name<'a>(&'a self, export: &'a Value) -> &'a str {
         let declared = self.resource["type"].as_str().unwrap_or_default();
         let alias = export["environment"]["resource_registry"][declared].as_str();
@@ -71,7 +76,8 @@ impl NestingLevel {
     }
 }
 
-/// Synthesizes a group's template from its member definitions.
+/// Builds a template for a resource group, which Heat clients see as a nested stack. Each element
+/// of the group becomes a resource in the template.
 pub(super) fn group_template(members: &[v1::Output]) -> Value {
     let members = members.iter().map(|member| {
         let definition = serde_json::from_str(&member.json).unwrap_or(Value::Null);
@@ -83,7 +89,8 @@ pub(super) fn group_template(members: &[v1::Output]) -> Value {
     })
 }
 
-/// Returns the definition of the group member `name`.
+/// Returns the resource definition of the element `name` in `group`, a resource such as
+/// `OS::Heat::ResourceGroup`.
 fn member_definition(group: &Value, name: &str) -> Option<Value> {
     let properties = &group["properties"];
     let definition = MEMBER_PROPERTIES

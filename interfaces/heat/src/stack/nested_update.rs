@@ -63,7 +63,8 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
     });
     let body = JsonObject::from_iter([("files".to_owned(), files.collect::<JsonObject>().into())]);
     let mut submission = Submission::from_body(call, body, &stack.root_name, SubmitMode::Patch)?;
-    // The change is a diff against this revision, so fail if the stack has changed since.
+    // The nested stack's update was computed as a diff against `stack.revision`. Have the cluster
+    // reject the update if the root stack has changed since.
     submission.header.base_revision = Some(stack.revision);
     submission.header.nested_update = Some(v1::NestedUpdate {
         path: stack.path.trim_end_matches('/').to_owned(),
@@ -136,9 +137,9 @@ fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     })
 }
 
-/// Returns the fields that differ between `current` and `wanted` for each member of a group.
-/// Unchanged values are omitted, so that the stored definitions keep their references to other
-/// resources.
+/// Compares the `current` and `wanted` definitions of each resource in a resource group, and
+/// returns only the fields that differ. Resubmitting an unchanged value could overwrite a reference
+/// to another resource in the stored definition.
 fn changed_members(current: &Value, wanted: &Value) -> Result<JsonObject, ApiError> {
     let (current, wanted) = (entries(current), entries(wanted));
     if current.len() != wanted.len() || wanted.keys().any(|name| !current.contains_key(name)) {

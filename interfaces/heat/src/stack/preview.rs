@@ -26,7 +26,8 @@ const CHANGE_CATEGORIES: [&str; 5] = ["unchanged", "updated", "replaced", "added
 /// The planned resources of a root stack and its nested stacks.
 struct Preview {
     resources: Vec<v1::PreviewResource>,
-    /// The attributes of each resource type, with null values.
+    /// For each resource type, an object that maps the type's attribute names to null. A preview
+    /// has no attribute values.
     attributes: BTreeMap<String, JsonObject>,
 }
 
@@ -102,8 +103,9 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
             // Report a possible replacement as a replacement. Heat has no category for uncertain
             // changes, and assumes that a value that is not yet known will change.
             _ if resource.may_be_replaced => "replaced",
-            // The name currently belongs to a nested stack, and will belong to an ordinary
-            // resource. The nested stack's contents are deleted, so this counts as a replacement.
+            // The update turns a nested stack into an ordinary resource of the same name. The plan
+            // lists a create, but the nested stack's resources are also deleted, so report a
+            // replacement.
             "create" if !resource.nests && parents.contains(&*resource.name) => "replaced",
             "create" => "added",
             "update" | "take_back" => "updated",
@@ -153,7 +155,8 @@ async fn fetch_preview(
     ))
 }
 
-/// Returns the attributes of a resource type with null values, if the member has its schema.
+/// Returns an object that maps each attribute name of a resource type to null, for use in a
+/// preview. Returns `None` if the type's schema is unavailable.
 async fn null_attributes(call: &Call, type_name: &str) -> Option<JsonObject> {
     let request = v1::ProvidersRequest {
         r#type: type_name.to_owned(),

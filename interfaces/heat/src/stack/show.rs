@@ -82,8 +82,9 @@ async fn first_nested_failure(
 /// Returns the failed action of a resource and the reason for the failure.
 fn failure_of(stack: &HeatStack, resource: &v1::Resource) -> (HeatState, String) {
     let state = resource_state(resource);
-    // A resource whose action was forbidden by `restricted_actions` keeps its previous state, so
-    // report the stack's action as the one that failed.
+    // If the environment's `restricted_actions` forbade the resource's action, the resource keeps
+    // its previous state, which is not a failure. Derive a failed state from the stack's action
+    // instead, such as `UPDATE_FAILED`.
     let state = match state.has_failed() {
         true => state,
         false => HeatState::new(&stack.state.action, "failed"),
@@ -99,7 +100,8 @@ async fn first_root_failure(
     if stack.counts.is_none_or(|counts| counts.failed == 0) {
         return Ok(None);
     }
-    // The stack's reason lists the first few failed resources.
+    // Take the name of the first failed resource from the stack's status reason, which avoids
+    // listing all resources.
     let mut details = stack.reason_details.iter();
     let failed = details.find(|detail| detail.code == codes::RESOURCES_FAILED);
     let Some(name) = failed.and_then(|failed| failed.argument("first")) else {

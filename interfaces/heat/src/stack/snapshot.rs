@@ -28,7 +28,8 @@ pub(crate) async fn list(call: Call) -> ApiResult {
     wrapped_response("snapshots", snapshots)
 }
 
-/// Renders a snapshot together with the export of its revision.
+/// Renders a snapshot as JSON, including an export of the stack at the revision that the snapshot
+/// saved.
 async fn render_with_data(
     call: &Call,
     stack: &HeatStack,
@@ -45,8 +46,8 @@ async fn render_with_data(
     Ok(render_snapshot(snapshot, &state, &reason, export))
 }
 
-/// If the last action on `stack` was a snapshot, sets the stack's state to that of the snapshot and
-/// returns the status reason.
+/// If the last action on `stack` was a snapshot, overwrites `stack.state` with the progress of
+/// saving the snapshot's data, and returns the status reason. Returns `None` otherwise.
 pub(super) async fn show_progress(
     call: &Call,
     stack: &mut HeatStack,
@@ -138,7 +139,8 @@ pub(super) async fn delete_with_stack(
         Err(status) if !matches!(status.code(), Code::NotFound | Code::InvalidArgument) => {
             Err(status.into())
         }
-        // Delete the data even if the snapshot's record has already been removed with the stack.
+        // Delete the volume backups and server images even if the snapshot was not found. Deleting
+        // the stack may already have removed the snapshot's record.
         _ => snapshot_data::delete(call, id).await,
     }
 }

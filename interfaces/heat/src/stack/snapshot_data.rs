@@ -33,7 +33,8 @@ struct SavedType {
     copy: &'static str,
     /// The property of the backup or image that identifies the volume or server to copy.
     source_property: &'static str,
-    /// The key under which Heat's `resource_data` stores the id of the backup or image.
+    /// The key in an exported resource's `resource_data` under which Heat stores the id of the
+    /// volume backup or server image.
     data_key: &'static str,
 }
 
@@ -55,7 +56,8 @@ fn data_stack_name(snapshot: &str) -> String {
     format!("snapshot-{snapshot}")
 }
 
-/// The data of a snapshot.
+/// The volume backups and server images of a snapshot, which are stored as the resources of a
+/// hidden stack.
 pub(super) enum SnapshotData {
     /// The snapshot saved only the stack's definition, without volume backups or server images.
     None,
@@ -91,7 +93,8 @@ impl SnapshotData {
     }
 }
 
-/// Returns the hidden stack that holds a snapshot's backups and images, if that stack exists.
+/// Returns the data stack of `snapshot`, if any. A data stack is a hidden stack whose resources are
+/// the snapshot's volume backups and server images.
 async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError> {
     let reference = v1::StackRef {
         namespace: call.project.clone(),
@@ -180,8 +183,8 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
     Ok(true)
 }
 
-/// Returns the resource definition for a backup or image of `source`, or `None` if `source` has no
-/// data to save.
+/// Returns the template resource that saves the data of `source` for a snapshot: a backup for a
+/// volume, or an image for a server. Returns `None` if `source` has no data to save.
 fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     let mut saved_types = SAVED_TYPES.into_iter();
     let saved = saved_types.find(|saved| saved.source == source.r#type)?;
@@ -219,7 +222,8 @@ async fn copies(
     Ok(with_type.collect())
 }
 
-/// Adds the ids of the copies in `data` to the `resource_data` of an export.
+/// Adds the ids of a snapshot's volume backups and server images to the `resource_data` of the
+/// matching resources in `export`. `data` is the hidden stack that holds the backups and images.
 pub(super) async fn annotate(
     call: &Call,
     data: &HeatStack,
@@ -233,7 +237,9 @@ pub(super) async fn annotate(
     Ok(())
 }
 
-/// Updates `stack` to the snapshot's revision, with its volumes and servers restored from `data`.
+/// Restores a snapshot: updates `stack` to the saved revision, and restores the data of its volumes
+/// and servers. `data` is the hidden stack that holds the snapshot's volume backups and server
+/// images.
 pub(super) async fn restore(
     call: &Call,
     stack: &HeatStack,
@@ -248,8 +254,8 @@ pub(super) async fn restore(
         let Some(declared) = export["template"]["resources"].get_mut(&copy.name) else {
             continue;
         };
-        // Add only the `restore` property. The other properties stay unchanged, so that the
-        // resource still matches the user's template.
+        // Request the restore by adding a `restore` property that names the backup or image. Leave
+        // the other properties as the user's template declares them.
         let mut properties = into_object(declared["properties"].take());
         let restore = json!({ "from": copy.physical_id, "request": request.as_str() });
         properties.insert("restore".to_owned(), restore);
@@ -258,9 +264,10 @@ pub(super) async fn restore(
         let Some(object) = existing.iter().find(|object| object.name == copy.name) else {
             continue;
         };
-        // Replace the object if it cannot be restored in place. This is the case if
-        // `ignore_changes` covers all properties, including `restore`, or if a volume may be
-        // attached, because Cinder cannot overwrite an attached volume.
+        // Two cases require replacing the object instead of restoring it in place. First,
+        // `ignore_changes` may cover all properties, so that the new `restore` property would be
+        // ignored. Second, a volume with dependents may be attached, and Cinder cannot overwrite an
+        // attached volume.
         let is_ignored =
             !(declared["ignore_changes"].is_null() || declared["ignore_changes"].is_array());
         let may_be_attached = saved.source == VOLUME.source && !object.required_by.is_empty();

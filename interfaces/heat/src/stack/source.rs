@@ -160,7 +160,8 @@ pub(crate) async fn abandon(call: Call) -> ApiResult {
         request_id: RequestId::fresh().as_str().to_owned(),
         namespace: stack.namespace.clone(),
         name: stack.name.clone(),
-        // Fail if the stack has changed since the export.
+        // Abandon the stack only if its revision is unchanged. Otherwise, the export returned to
+        // the client would be out of date.
         base_revision: Some(stack.revision),
         ..Default::default()
     };

@@ -207,7 +207,8 @@ fn parse_options(body: &JsonObject, mode: SubmitMode) -> Result<v1::StackOptions
         Some(value) => {
             let flag = value.as_bool().or_else(|| parse_bool(value.as_str()?));
             match flag {
-                // As in Heat, running actions finish and no new actions start.
+                // With rollback disabled, a failure halts the stack as in Heat: running actions
+                // finish, and no new actions start.
                 Some(true) => v1::OnFailure::Halt,
                 Some(false) => v1::OnFailure::Rollback,
                 None => {

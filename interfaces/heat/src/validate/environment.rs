@@ -1,4 +1,5 @@
-//! Merges the environments of a validation request, for the response.
+//! Merges the environment files of a `POST /validate` request into the single environment that the
+//! response contains.
 
 use anneal_client::Text;
 use anneal_template::{Limits, document};
@@ -34,8 +35,8 @@ impl MergedEnvironment {
         merged
     }
 
-    /// Renders the environment. As in Heat, the registry also lists the files that `template` uses
-    /// as resource types.
+    /// Returns the merged environment as JSON. As in Heat, each template file that `template` uses
+    /// as a resource type is added to `resource_registry`, mapped to itself.
     pub(super) fn render(&self, template: &Value) -> Value {
         let mut registry = self.registry.clone();
         registry.entry("resources").or_insert_with(|| json!({}));

@@ -1,5 +1,6 @@
-//! Describes the parameters of nested templates for `show_nested`. This module works on plain JSON
-//! and leaves error reporting to the compiler.
+//! Describes the parameters of nested templates, for the `show_nested` option of `POST /validate`.
+//! This module reads templates as plain JSON, and leaves reporting their errors to the template
+//! compiler.
 
 use std::{
     cell::{Cell, RefCell},
@@ -14,16 +15,19 @@ use serde_json::{Value, json};
 use super::{environment::MergedEnvironment, parameter::render_template};
 use crate::call::JsonObject;
 
-/// Maximum nesting depth to describe.
+/// Maximum depth of nested templates that a validation response describes.
 const MAX_DEPTH: usize = 32;
-/// Approximate memory limit for the whole description, in bytes. A few templates that include each
-/// other repeatedly can expand to billions of instances.
+/// Approximate memory limit, in bytes, for describing all nested templates in a validation
+/// response. A few templates that include each other repeatedly can expand to billions of entries.
 const DESCRIPTION_BYTES: usize = 128 << 20;
-/// Memory charged for each described resource or parameter in addition to its strings, in bytes.
+/// Estimated memory overhead of each resource or parameter in the response, in bytes, excluding its
+/// strings. Counts against `DESCRIPTION_BYTES`.
 const ENTRY_BYTES: usize = 1 << 10;
-/// Bytes charged for visiting a resource, even if the resource turns out not to be nested.
+/// Cost of examining a resource, in bytes of the `DESCRIPTION_BYTES` budget. Applies even to a
+/// resource without a nested template, so that the budget also bounds the work.
 const VISIT_BYTES: usize = 64;
-/// Group types, each with the property that holds its member definition.
+/// Resource types that create several copies of a resource, each with the property that defines the
+/// copied resource.
 const GROUPS: [(&str, &str); 2] = [
     ("OS::Heat::ResourceGroup", "resource_def"),
     ("OS::Heat::AutoScalingGroup", "resource"),
@@ -38,11 +42,13 @@ pub(super) struct NestedDescriber<'e> {
     parsed: RefCell<BTreeMap<String, Option<Rc<Value>>>>,
     /// Paths of the templates that enclose the current resource.
     enclosing: RefCell<Vec<String>>,
-    /// Bytes left out of [`DESCRIPTION_BYTES`], or `None` once the limit is exceeded.
+    /// Remaining memory budget in bytes, which starts at [`DESCRIPTION_BYTES`]. `None` once the
+    /// budget is exceeded.
     bytes_left: Cell<Option<usize>>,
 }
 
-/// A template whose resources are being described.
+/// The enclosing template of a resource, with the context needed to resolve the resource's
+/// properties and template file.
 #[derive(Clone, Copy)]
 struct Parent<'t> {
     template: &'t Value,
@@ -129,7 +135,8 @@ impl<'e> NestedDescriber<'e> {
             None => None,
         };
         if group.is_some() || type_name == CHAIN {
-            // All members share a definition, so describe only member `0`.
+            // Describe only the first element of the group, named `0`, as a representative of all
+            // elements.
             let inner = member.and_then(|item| {
                 self.describe_resource("0", &item, parent, levels.checked_sub(1)?)
             });
@@ -147,8 +154,8 @@ impl<'e> NestedDescriber<'e> {
         }
         let rendered = render_template(&template, &given, self.environment);
         self.charge(ENTRY_BYTES + json_bytes(&rendered))?;
-        // A template may include itself if a condition ends the recursion, so leave it to the
-        // compiler to report include cycles.
+        // Do not descend into a template that includes itself, but do not report an error either.
+        // Such recursion is valid if a condition ends it, which the compiler checks.
         let mut inner = JsonObject::new();
         if !self.enclosing.borrow().contains(&path) {
             self.enclosing.borrow_mut().push(path.clone());
@@ -163,8 +170,9 @@ impl<'e> NestedDescriber<'e> {
         Some(render_entry(type_name, rendered, inner))
     }
 
-    /// Substitutes the parameters in a property value. Returns `None` if the value calls any
-    /// function other than `get_param` with a name.
+    /// Replaces each `{get_param: NAME}` in a property value with the parameter's value in
+    /// `parent`. Returns `None` if the value uses any other template function, or any other form of
+    /// `get_param`.
     fn resolve_value(&self, value: &Value, parent: Parent<'_>) -> Option<Value> {
         let resolved = match value {
             Value::Array(items) => {
@@ -203,7 +211,8 @@ impl<'e> NestedDescriber<'e> {
         let registry = &self.environment.registry;
         let overrides = registry.get("resources").map(|all| &all[resource]);
         let mut name = type_name;
-        // Aliases can be chained.
+        // `resource_registry` may map a type to another type that is itself mapped. Follow the
+        // chain, for a limited number of steps in case of a cycle.
         for _ in 0..MAX_DEPTH {
             let next = overrides.and_then(|overrides| overrides[name].as_str());
             match next.or_else(|| registry.get(name)?.as_str()) {

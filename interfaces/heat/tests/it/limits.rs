@@ -85,7 +85,8 @@ async fn stalled_uploads_do_not_block_another_project() {
         let stalled = futures_util::stream::pending::<Result<Bytes, Infallible>>();
         tokio::spawn(validate(api.clone(), "slow", Body::from_stream(stalled)));
     }
-    // The runtime is single-threaded, so yielding lets the uploads acquire their slots.
+    // Let the stalled uploads acquire their permits for large request bodies. Yielding once is
+    // enough, because the runtime is single-threaded.
     tokio::task::yield_now().await;
     let large = json!({ "template": {}, "files": { "x": "x".repeat(2 << 20) } });
     let other = validate(api, "other", large.to_string().into());

@@ -23,8 +23,9 @@ impl Migration<'_> {
     pub async fn plan_import(&self, name: &str) -> Result<Plan, Error> {
         if let Some(backup) = self.unfinished(name, true)? {
             let id = backup.state.heat_id.as_deref().unwrap_or_default();
-            // Resume from the backup only if Heat has begun to abandon the stack. Otherwise the
-            // stack may have changed since the backup, so plan the move from the start.
+            // An earlier migration was interrupted and left a backup of the stack's export. Resume
+            // from that backup only if Heat has begun to abandon the stack. Otherwise the stack may
+            // have changed since the backup, so start over.
             let stack = self.heat.show(name, id).await?;
             if stack.is_none_or(|stack| stack.is_leaving()) {
                 return Ok(Plan::interrupted(name, backup));
@@ -44,8 +45,9 @@ impl Migration<'_> {
         }
     }
 
-    /// Checks the move of every stack in the project, including interrupted moves. A stack that
-    /// cannot be checked gets a plan with a blocker.
+    /// Plans the migration to Anneal of every Heat stack in the project, including stacks whose
+    /// migration was interrupted. If planning a stack fails, the error is listed in that plan's
+    /// `blockers`.
     ///
     /// # Errors
     ///
@@ -99,7 +101,8 @@ impl Migration<'_> {
         Ok(has_snapshots.then(|| reason.to_owned()))
     }
 
-    /// Previews the adoption in Anneal, and adds the result to `plan`.
+    /// Asks Anneal to preview adopting the stack export in `backup`, and records the planned
+    /// resources and any blockers in `plan`.
     async fn preview(&self, backup: &Backup, plan: &mut Plan) -> Result<(), Error> {
         let (submission, options) = self.submission(&plan.name, backup);
         let mut preview = match self.client.preview_with(&submission, &options).await {
@@ -141,7 +144,8 @@ impl Migration<'_> {
         (submission, options)
     }
 
-    /// Saves the backup, and then abandons the stack in Heat.
+    /// Saves the stack's export to a backup file, and then tells Heat to abandon the stack, which
+    /// leaves its objects in place.
     pub(super) async fn abandon_in_heat(
         &self,
         name: &str,
@@ -158,8 +162,9 @@ impl Migration<'_> {
         self.backups.save(name, backup)?;
         match self.heat.abandon(name, &id).await {
             Ok(last) if last == exported => {}
-            // The stack changed between the last export and the abandon request, which Heat offers
-            // no way to prevent. Save the export from the response, the only record of that change.
+            // Heat's abandon response contains a final export, which differs from the backup: the
+            // stack changed just before it was abandoned. Heat offers no way to prevent this race.
+            // Save the final export, which is the only record of the change.
             Ok(last) => {
                 backup.export = last;
                 self.backups.save(name, backup)?;
@@ -174,7 +179,8 @@ impl Migration<'_> {
         self.heat.wait_until_abandoned(name, &id).await
     }
 
-    /// Adopts a stack that Heat has abandoned or is abandoning.
+    /// Finishes a migration to Anneal: waits until Heat has abandoned the stack, and then adopts
+    /// the export in `backup`.
     pub(super) async fn finish_import(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
         if let Some(id) = &backup.state.heat_id {
             self.heat.release(name, id).await?;
@@ -210,7 +216,9 @@ impl Migration<'_> {
         }
     }
 
-    /// Repeats the preview, because the stack or its objects may have changed since the plan.
+    /// Checks that Anneal can still adopt the stack after Heat has abandoned it. Previews the
+    /// adoption again, because the stack or its objects may have changed since the migration was
+    /// planned.
     async fn check_abandoned(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
         if backup.state.direction != Direction::ToAnneal {
             return Ok(());
@@ -230,7 +238,8 @@ impl Migration<'_> {
         }
     }
 
-    /// Submits the adoption. Returns the revision and the log index of the change.
+    /// Asks Anneal to adopt the stack export in `backup`. Reuses any saved request id, so that
+    /// repeating the call is safe. Returns the revision and the log index of the change.
     async fn submit(&self, name: &str, backup: &mut Backup) -> Result<(u64, u64), Error> {
         let (mut submission, options) = self.submission(name, backup);
         if let Some(id) = &backup.state.request_id {
@@ -242,7 +251,8 @@ impl Migration<'_> {
         Ok((reply.revision, reply.index))
     }
 
-    /// Retries the resources that failed in an earlier attempt. Returns the last log index.
+    /// Retries the resources that an earlier run of the migration failed to adopt. Returns the log
+    /// index of the last retry request, or 0 if no resource had failed.
     async fn retry_failed(&self, name: &str) -> Result<u64, Error> {
         let stack = self.stack_name(name);
         let mut resources = self.client.list_resources(&stack, Read::default(), true);

@@ -29,8 +29,9 @@ impl Migration<'_> {
             let is_kept = |it: &v1::Stack| {
                 Some(it.id) == abandoned && it.action != "delete" && it.status != "deleting"
             };
-            // Resume from the backup only if Anneal has begun to abandon the stack. Otherwise the
-            // stack may have changed since the backup, so plan the move from the start.
+            // An earlier migration was interrupted and left a backup of the stack's export. Resume
+            // from that backup only if Anneal has begun to abandon the stack. Otherwise the stack
+            // may have changed since the backup, so start over.
             if !stack.as_ref().is_some_and(is_kept) {
                 return Ok(Plan::interrupted(name, backup));
             }
@@ -166,7 +167,9 @@ impl Migration<'_> {
         }
     }
 
-    /// Lets Heat adopt a stack that Anneal has abandoned or is abandoning.
+    /// Finishes a migration to Heat: waits until Anneal has abandoned the stack, and then adopts
+    /// the stack in Heat. If Heat's adoption fails, returns the stack to Anneal and reports an
+    /// error.
     pub(super) async fn finish_export(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
         if backup.state.direction == Direction::ToHeat {
             self.wait_until_released(name, backup).await?;
@@ -200,7 +203,8 @@ impl Migration<'_> {
         ))
     }
 
-    /// Adopts the stack in Heat and waits for the result. Returns the reason if Heat fails.
+    /// Asks Heat to adopt the stack, and waits for the result. Returns `None` on success, or
+    /// `Some(reason)` if Heat rejects or fails the adoption.
     async fn adopt_in_heat(
         &self,
         name: &str,
@@ -212,9 +216,9 @@ impl Migration<'_> {
             (None, Some(found)) if found.stack_status.starts_with("CREATE_") => {
                 return Ok(Some("another stack has taken the name".to_owned()));
             }
-            // Heat has a stack of this name whose origin is unclear. An earlier adoption request
-            // may have created the stack, with the response lost and the stack updated since. Let
-            // the operator decide.
+            // Heat has a stack with this name, but with a different template. The stack may be
+            // unrelated. Or an earlier run of this migration created the stack but lost the
+            // response, and the stack was updated afterwards. Let the operator decide.
             (None, Some(_)) => {
                 return Err(Error::refused(
                     format!("Heat has a stack named {name} that may manage the objects"),
@@ -235,7 +239,8 @@ impl Migration<'_> {
         let is_done = |it: &HeatStack| it.stack_status != "ADOPT_IN_PROGRESS";
         match self.heat.wait(name, &id, is_done).await? {
             Some(it) if it.stack_status == "ADOPT_FAILED" => Ok(Some(it.reason().to_owned())),
-            // Any other status means that Heat has been managing the stack since the adoption.
+            // Treat every other status as success, not only `ADOPT_COMPLETE`. Heat may already have
+            // run another action on the adopted stack.
             Some(_) => Ok(None),
             None => Err(Error::refused(
                 format!("{name} was removed from Heat before the move had finished"),
@@ -244,7 +249,9 @@ impl Migration<'_> {
         }
     }
 
-    /// Returns whether `stack` is the result of an adoption whose response was lost.
+    /// Returns whether an earlier run of this migration created the Heat stack `stack`, with the
+    /// response to its adoption request lost. Decides by comparing templates. Fails if the
+    /// templates match but the stack's last action is not an adoption.
     async fn is_own_adoption(&self, stack: &HeatStack, backup: &Backup) -> Result<bool, Error> {
         let template = self.heat.part(&stack.stack_name, &stack.id, "template");
         let is_same_template = template.await? == backup.export["template"];

@@ -38,8 +38,9 @@ fn object_ids(export: &Value) -> Vec<String> {
     ids.collect()
 }
 
-/// Creates the objects of a recorded stack in the cloud, and gives the stack to the fake Heat.
-/// Returns the export and the outputs, with the ids of the new objects.
+/// Recreates a stack from an export that was recorded from real Heat: creates the objects in the
+/// fake cloud, and adds the stack to the fake Heat. Returns the export and the outputs, updated
+/// with the ids of the new objects.
 async fn create_in_heat(fixture: &Fixture, name: &str) -> (Value, Value) {
     let (export, outputs) = recorded(name);
     let stack = StackName::new(name);
@@ -102,7 +103,8 @@ async fn import_unchanged(fixture: &Fixture, cloud: &FakeOpenStack, name: &str) 
     }
 }
 
-/// Returns the number of objects that stacks can create.
+/// Counts the objects in the fake cloud, excluding security group rules and objects named
+/// `default`.
 fn object_count(cloud: &FakeOpenStack) -> usize {
     let inventory = cloud.inventory();
     let kinds = inventory.as_object().unwrap().iter();
@@ -229,7 +231,8 @@ async fn preview_blocks_a_stack_whose_objects_would_change() {
     let plan = migration.plan_import("web-server").await.unwrap();
     migration.apply(plan).await.unwrap();
     drop(migration);
-    // Heat has a second stack that claims the same objects.
+    // Add a second Heat stack with the same objects. Importing that stack must fail, because an
+    // Anneal stack now owns the objects.
     fixture.heat.add("copy", &export);
     let error = fixture.import("copy").await.unwrap_err().to_string();
     assert!(error.contains("already owns"), "{error}");

@@ -1,4 +1,4 @@
-//! A fake of the parts of Heat's API that a move uses.
+//! A fake Heat server that implements only the API calls needed to migrate a stack.
 
 use std::collections::BTreeMap;
 use std::sync::{Mutex, MutexGuard};
@@ -13,10 +13,10 @@ pub(crate) struct Stack {
     pub(crate) export: Value,
 }
 
-/// A connection failure at a request.
+/// A simulated connection failure, which the fake Heat injects after a given number of requests.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Outage {
-    /// Number of requests that succeed first.
+    /// Number of requests that succeed before the simulated connection failure.
     pub(crate) after: usize,
     /// Whether Heat executes the request, so that only the response is lost.
     pub(crate) takes_effect: bool,
@@ -25,7 +25,7 @@ pub(crate) struct Outage {
 #[derive(Default)]
 pub(crate) struct State {
     pub(crate) stacks: BTreeMap<String, Stack>,
-    /// Software configs and deployments, by path.
+    /// Software configs and deployments, keyed by URL path, such as `software_configs/ID`.
     pub(crate) objects: BTreeMap<String, Value>,
     pub(crate) outage: Option<Outage>,
     pub(crate) has_snapshots: bool,
@@ -90,7 +90,8 @@ impl State {
             ("DELETE", ["stacks", name, _, "abandon"]) => {
                 let stack = self.stacks.get_mut(*name)?;
                 stack.status = "DELETE_IN_PROGRESS";
-                // Heat abandons a stack by converging to an empty template.
+                // Real Heat abandons a stack by updating it to an empty template. Imitate that, so
+                // that any later export of the stack is empty.
                 let empty = json!({ "template": {}, "resources": {} });
                 let export = std::mem::replace(&mut stack.export, empty);
                 Some(self.last_moment_export.take().unwrap_or(export))
@@ -114,7 +115,8 @@ impl State {
         }
     }
 
-    /// Reports the stack's status, and then completes the action in progress.
+    /// Returns the stack's current status, and then finishes any abandon or adoption in progress. A
+    /// polling client therefore sees `IN_PROGRESS` exactly once.
     fn show(&mut self, name: &str) -> Option<Value> {
         let stack = self.stacks.get_mut(name)?;
         let response = json!({ "stack": summary(name, stack) });

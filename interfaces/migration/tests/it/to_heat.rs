@@ -39,7 +39,8 @@ fn assert_adopted(fixture: &Fixture, outputs: &Value) {
     assert_eq!(config["config"], "reboot");
     let deployment = object("software_deployments", &resources["setup"]["resource_id"]);
     assert_eq!(deployment["server_id"], "s-1");
-    // The deployment's own config must be empty, or the server's agent would run the script again.
+    // The software deployment registered in Heat must refer to an empty config, not to the `reboot`
+    // script. Otherwise, the agent on the server would run the script again.
     assert_eq!(
         object("software_configs", &deployment["config_id"])["config"],
         ""

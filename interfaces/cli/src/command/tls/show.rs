@@ -42,7 +42,8 @@ struct CertificateJson<'a> {
     addresses: Vec<String>,
     begins: String,
     ends: String,
-    /// Null if no readable key file exists next to the certificate.
+    /// Whether the private key stored next to the certificate matches the certificate. Null if that
+    /// key file is missing or unreadable.
     key_fits: Option<bool>,
     fingerprint: &'a str,
 }

@@ -35,7 +35,8 @@ fn help_entries(help: &str) -> Vec<String> {
 fn append_command(page: &mut String, path: &[&str], global_entries: &[String]) {
     let help = stdout_of(&[path, &["--help"]].concat());
     let mut entries = help_entries(&help);
-    // Global options are laid out differently in each help text, so only their start is compared.
+    // Recognize a global option by the first five words of its help entry, because the layout of
+    // the entry differs between commands.
     let start = |entry: &str| entry.split_whitespace().take(5).collect::<String>();
     let is_global = |entry: &String| global_entries.iter().any(|it| start(it) == start(entry));
     entries.retain(|entry| path.is_empty() || entry.trim() == "Options:" || !is_global(entry));

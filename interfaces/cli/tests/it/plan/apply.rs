@@ -144,7 +144,8 @@ fn change_during_the_question_makes_the_plan_stale() {
 fn local_member_neither_repairs_nor_resumes_until_the_plan_is_confirmed() {
     let project = Project::deployed(SHOP);
     project.write("page", "defaced");
-    // Without --wait, the replacement of `data` stays pending.
+    // Leave a replacement of `data` pending. With local state and without `--wait`, the command
+    // commits the change but runs no actions.
     project.run("stack update shop --keep -p folder=new", 0);
     let is_untouched = || project.read("page") == "defaced" && !project.has("new");
     project.run("plan --stack shop --detailed-exitcode", 2);
@@ -155,8 +156,9 @@ fn local_member_neither_repairs_nor_resumes_until_the_plan_is_confirmed() {
 
     let terminal = project.terminal("apply --stack shop");
     terminal.question();
-    // Record the drift while `apply` waits at its prompt. If the member wrongly executed actions
-    // before confirmation, it would now repair the drift.
+    // While `apply` waits at its prompt, run a drift check through its embedded member, so that the
+    // member learns of the modified page. The member must not repair the page before the plan is
+    // confirmed.
     let address = project.read(".anneal/address");
     project.run(&format!("--endpoints {address} stack check shop"), 0);
     assert_eq!(terminal.answer("no\n").0, 1);

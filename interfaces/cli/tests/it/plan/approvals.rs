@@ -22,7 +22,8 @@ resources:
     properties: { path: { list_join: [-, [HOME/logs, { get_resource: port }]] } }
 ";
 
-/// Deletes the port and repairs the drift, which requires replacing both directories.
+/// Deletes the file `port`, and runs a drift check that must exit with `code`. The recreated port
+/// gets a new id, so both directories that depend on the id must be replaced.
 fn lose_port(project: &Project, code: i32) {
     fs::remove_file(project.path("port")).unwrap();
     project.run("stack check shop --wait", code);
@@ -54,7 +55,8 @@ fn approve_shows_the_objects_and_releases_only_the_selected_actions() {
     assert_eq!(declined.0, 1, "{}", declined.1);
     assert!(project.has("data-1") && !project.has("data-2"));
 
-    // The stack still fails, because `logs` stays held.
+    // Approve only `data`. The command exits with 3 (stack failed), because the replacement of
+    // `logs` still awaits approval.
     project.run("stack approve shop data --yes --wait", 3);
     assert!(project.has("data-2") && project.has("logs-1") && !project.has("logs-2"));
     let (code, screen) = project

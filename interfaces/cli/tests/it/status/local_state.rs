@@ -155,7 +155,8 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
     assert!(project.path("kept").exists());
     project.run("stack show app", 1);
 
-    // Without `--wait`, a change to local state stays unfinished.
+    // Leave a deletion pending. With local state and without `--wait`, the command commits the
+    // change but runs no actions.
     project.run("stack delete other", 0);
     project.write_template("  none: { type: OS::Heat::None }\n");
     let output = project.run("up app.yaml", 0);

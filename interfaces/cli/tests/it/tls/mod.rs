@@ -246,7 +246,8 @@ fn existing_files_are_never_overwritten() {
         let error = run_failing(dir, line, 1);
         assert!(error.contains(expected), "{line}: {error}");
     }
-    // The CA's files are protected regardless of their names.
+    // `--renew` must refuse to overwrite the CA's certificate, even if the file is not named
+    // `ca.crt`.
     fs::rename(dir.join("tls/ca.crt"), dir.join("tls/root.crt")).expect("renamed");
     fs::rename(dir.join("tls/ca.key"), dir.join("tls/root.key")).expect("renamed");
     let error = run_failing(

@@ -19,8 +19,9 @@ const CHILD_TYPES: [&str; 9] = [
     "OS::Octavia::PoolMember",
 ];
 
-/// Converts a stack export from the gRPC API into the format that Heat adopts. Anneal adopts the
-/// result too. The `type` of each nested stack is the declared type, after aliases.
+/// Converts a stack export from Anneal's gRPC API into the format that Heat's adopt request
+/// expects. Anneal accepts that format too. Each nested stack gets the `type` declared in its
+/// parent, after applying any `resource_registry` mapping.
 pub fn to_heat_format(export: &mut Value) {
     let Some(Value::Object(resources)) = export.get_mut("resources").map(Value::take) else {
         return;
@@ -77,8 +78,9 @@ fn heat_id(type_name: &str, id: &str) -> Option<String> {
     }
 }
 
-/// Returns the name and the metadata of a wait condition's handle, which is where Heat stores the
-/// signals.
+/// Converts the signals that a wait condition has received into Heat's format. Heat stores signals
+/// in the metadata of the condition's handle resource, so the result is the handle's name and that
+/// metadata. Returns `None` for other resource types.
 fn handle_metadata(level: &NestingLevel, name: &str, resource: &Value) -> Option<(String, Value)> {
     let keys = match resource["type"].as_str()? {
         "OS::Heat::WaitCondition" => ["handle", "data", "status", "reason"],
