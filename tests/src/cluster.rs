@@ -25,7 +25,8 @@ pub struct Cluster {
     /// `dir`.
     pub disk: Option<SmallDisk>,
     dir: TempDir,
-    /// Number of data directories abandoned so far, used to name their replacements.
+    /// Number of times that a member was given a fresh data directory. Used to give each new
+    /// directory a unique name.
     abandoned_dirs: usize,
     /// OpenStack environment variables passed to every member.
     openstack: Variables,

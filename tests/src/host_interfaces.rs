@@ -5,25 +5,27 @@
 
 use std::sync::{Condvar, Mutex, PoisonError};
 
-/// Has an entry for each live `InterfacesGuard`. The entries are either all browsers or all test
-/// networks.
+/// The purpose of each `InterfacesGuard` that currently exists. All entries are equal, because the
+/// two purposes exclude each other.
 static USERS: Mutex<Vec<Purpose>> = Mutex::new(Vec::new());
 static RELEASED: Condvar = Condvar::new();
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A browser needs the interfaces to stay unchanged.
+    /// Running a browser, which fails requests if the host's network interfaces change.
     Browser,
     /// A test network adds and removes interfaces.
     Network,
 }
 
-/// While a browser holds this guard, no test network can be created, and vice versa.
+/// A guard that keeps browser tests and network partition tests from running at the same time.
+/// Tests of the same kind can run concurrently.
 #[derive(Debug)]
 pub(crate) struct InterfacesGuard(());
 
 impl InterfacesGuard {
-    /// Blocks until all guards that were acquired for the other purpose have been dropped.
+    /// Acquires a guard for `purpose`. A browser blocks until no test network exists, and a test
+    /// network blocks until no browser is running.
     pub(crate) fn acquire(purpose: Purpose) -> Self {
         let users = USERS.lock().unwrap_or_else(PoisonError::into_inner);
         let users = RELEASED.wait_while(users, |users| users.iter().any(|it| *it != purpose));

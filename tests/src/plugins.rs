@@ -41,8 +41,9 @@ impl Plugins {
         Ok(Self { dir })
     }
 
-    /// Returns `true` if a provider call is in progress. Each call has a record file, whose content
-    /// starts with `k` until the response is stored.
+    /// Returns `true` if a Terraform provider call is in progress. Anneal records each call in a
+    /// file under `terraform/calls`. The file starts with the marker byte `k` until the response is
+    /// stored.
     pub fn is_busy(&self) -> bool {
         let calls = fs::read_dir(self.dir.path().join("host/terraform/calls"));
         let mut calls = calls.into_iter().flatten().flatten();

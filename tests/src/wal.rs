@@ -24,9 +24,8 @@ const HEADER_BYTES: usize = 7;
 const LENGTH_OFFSET: usize = 4;
 /// Size in bytes of the batch header that precedes the first write.
 const BATCH_HEADER_BYTES: usize = 12;
-/// The first bytes of a write that stores a Raft entry: RocksDB's tag for a column family write,
-/// then the ID of the entries column family. That ID is 1 because members create this column family
-/// first.
+/// The two bytes that identify a WAL write as a Raft entry. 5 is RocksDB's tag for a write to a
+/// column family. 1 is the ID of the column family for Raft entries, which members create first.
 const ENTRY_WRITE_PREFIX: [u8; 2] = [5, 1];
 
 /// Ways to corrupt a record that was already flushed to disk.
@@ -93,8 +92,8 @@ impl Wal {
         self.truncate(last.start + (last.len() - HEADER_BYTES) / 2 + HEADER_BYTES)
     }
 
-    /// Corrupts the second-to-last record that contains Raft entries. That record must have been
-    /// flushed, because another such record follows it.
+    /// Corrupts data that was certainly flushed to disk: the second-to-last record with Raft
+    /// entries. The existence of a later record with Raft entries proves the flush.
     ///
     /// # Errors
     ///

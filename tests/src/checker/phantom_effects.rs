@@ -5,15 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use super::{Event, calls, is_by_provider};
 use crate::cloud::{CallEffect, Record};
 
-/// Reports `created` and `updated` events that have no matching call in the journal.
+/// Reports `created` and `updated` events for which the cloud's journal shows no matching call.
 ///
-/// A call matches if it targets the same resource, applied or replayed the effect, and has a
-/// fencing token between the log indexes of the resource's previous event and this event. An
-/// `updated` event may also match a read that found the object, because the object may already be
-/// correct (after a rollback, for example). The final inventory check verifies that case.
+/// A matching call targets the same resource, and either applied the change or was answered from
+/// the idempotency cache. The call's fencing token, which is a log index, must lie between the
+/// resource's previous event and this event.
 ///
-/// Calls from Terraform providers carry no token, so the only requirement for them is one create
-/// call per `created` event.
+/// For an `updated` event, a read that found the object also matches. The object may have needed no
+/// change, for example after a rollback. The final inventory check verifies its content.
+///
+/// Calls from Terraform providers have no token. For them, each `created` event only needs a create
+/// call of its own.
 pub fn events_without_calls<'a>(
     events: impl IntoIterator<Item = &'a Event>,
     journal: &[Record],
@@ -58,8 +60,9 @@ pub fn events_without_calls<'a>(
             "updated" => &updated,
             _ => continue,
         };
-        // Fencing tokens and stack ids are both log indexes. A call whose token is below the
-        // stack's id was therefore made for an earlier stack with the same name.
+        // Only count calls that were assigned after both the resource's previous event and the
+        // stack's creation. Older calls may belong to an earlier stack with the same name. Fencing
+        // tokens and stack ids can be compared because both are log indexes.
         let resource_key = (event.stack.clone(), event.resource.clone());
         let before = last_event_index
             .insert(resource_key.clone(), event.index)

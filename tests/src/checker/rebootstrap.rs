@@ -1,13 +1,13 @@
-//! Checks for disaster recovery. A cluster that was re-bootstrapped from surviving data must track
-//! every change made in the cloud, except for changes that it could not have known about.
+//! Checks the cloud's objects after disaster recovery. The new cluster, bootstrapped from a backup
+//! or a surviving member, must track every change in the cloud that it could have known about.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::{Call, calls, is_by_provider};
 use crate::cloud::{CallEffect, JournalEvent, Object, Record};
 
-/// Returns the journal records for calls that arrived in `from_us..to_us`, and for out-of-band
-/// changes in that interval. A delayed effect is selected by the arrival time of its call.
+/// Returns the journal records of the calls that arrived in `from_us..to_us`, even if a call took
+/// effect later. Also includes the changes made outside Anneal in that interval.
 pub fn records_between(journal: &[Record], from_us: u64, to_us: u64) -> Vec<Record> {
     let is_in = |at_us| (from_us..to_us).contains(&at_us);
     let arrivals = journal.iter().filter(|record| match record.what {
@@ -39,7 +39,7 @@ pub fn effects_while_paused(journal: &[Record], from_us: u64, to_us: u64) -> Vec
     calls.into_iter().filter_map(acted).collect()
 }
 
-/// The time and log index from which a re-bootstrapped cluster took over.
+/// The point at which a new cluster replaced a destroyed cluster during disaster recovery.
 #[derive(Clone, Copy, Debug)]
 pub struct RecoveryPoint {
     /// When the previous cluster was completely gone, in microseconds since the Unix epoch.
@@ -49,10 +49,10 @@ pub struct RecoveryPoint {
 }
 
 impl RecoveryPoint {
-    /// Returns whether the new cluster has no record of the call: the call was made before the
-    /// recovery, and its assignment is missing from the recovered log. Calls from Terraform
-    /// providers carry no fencing token to identify their assignment, so it always counts as
-    /// missing.
+    /// Returns whether disaster recovery lost the log entry that assigned `call`, so that the new
+    /// cluster does not know about the call. The call's fencing token is the index of that entry.
+    /// Calls from Terraform providers have no token, so all of them from before the recovery count
+    /// as lost.
     pub(super) fn lost_assignment_of(&self, call: &Call) -> bool {
         call.in_us < self.at_us && (call.token > self.index || is_by_provider(&call.instance))
     }
@@ -144,7 +144,8 @@ mod tests {
         }
     }
 
-    /// Returns a journal with two creates: under token 5 at 2 µs, and under token 90 at 5 µs.
+    /// Returns a journal in which `o1` is created at time 2 µs with fencing token 5, and `o2` at 5
+    /// µs with token 90.
     fn journal() -> Vec<Record> {
         let builder = JournalBuilder::default().creates("i", "k", 5, "o1");
         builder.creates("j", "l", 90, "o2").build()
@@ -213,7 +214,8 @@ mod tests {
     #[test]
     fn late_effect_belongs_to_the_interval_of_its_call() {
         let mut journal = journal();
-        // Move the first call's effect to the end.
+        // Delay the first call's effect until 9 µs, after all other records. The effect must still
+        // be counted in the interval in which its call arrived.
         let late = journal.remove(1);
         journal.push(Record { at_us: 9, ..late });
         assert_eq!(records_between(&journal, 0, 4).len(), 3);

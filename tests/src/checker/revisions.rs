@@ -1,8 +1,9 @@
-//! Detects stale assignments: actions for an old revision that were assigned after a newer revision
-//! was committed.
+//! Detects actions that were assigned for an old revision after a newer revision had been
+//! committed.
 //!
-//! A fencing token is the log index of its assignment. A call whose token is larger than the index
-//! of a change must therefore write the value declared by that change or by a later change.
+//! A call's fencing token is the log index at which its action was assigned. If the token is higher
+//! than the log index of a change, the call must write the value from that change or from a later
+//! change.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,9 @@ use crate::cloud::{CallEffect, JournalEvent, Record};
 pub struct Change {
     /// The name of the stack.
     pub stack: String,
-    /// An upper bound on the commit index, or `None` if the outcome is unknown. Not exact, because
-    /// a retried request reports the index at the time of the retry.
+    /// The log index in the response, or `None` if the outcome is unknown. The change was committed
+    /// at or before this index: the response to a retried request has the index at the time of the
+    /// retry.
     pub index: Option<u64>,
     /// When the request was sent, in monotonic nanoseconds.
     pub called_ns: u64,
@@ -28,8 +30,8 @@ pub struct Change {
 }
 
 impl Change {
-    /// Returns whether this change may have been committed after `other`, based on their log
-    /// indexes and on whether the requests overlapped.
+    /// Returns whether this change may have been committed after `other`. That is ruled out only if
+    /// this change has a lower log index and was acknowledged before `other` was sent.
     fn may_follow(&self, other: &Self) -> bool {
         self.index.is_none() || self.index >= other.index || self.returned_ns > other.called_ns
     }
@@ -43,8 +45,8 @@ impl Change {
     }
 }
 
-/// Reports creates and updates that wrote a value which was already superseded at the time of the
-/// assignment.
+/// Reports creates and updates that wrote an outdated value: a newer change to the object had
+/// already been committed when the action was assigned.
 pub fn stale_assignments(journal: &[Record], changes: &[Change]) -> Vec<String> {
     let calls = calls(journal);
     let mut of_stack: BTreeMap<&str, Vec<&Change>> = BTreeMap::new();
@@ -140,7 +142,8 @@ mod tests {
             stale_assignments(&journal_with_create(25, 1), &changes).len(),
             1
         );
-        // This checker allows an engine to act on a revision that is newer than its assignment.
+        // Writing a value that was committed after the action was assigned is not a violation. Only
+        // older values are.
         assert_eq!(
             stale_assignments(&journal_with_create(15, 2), &changes),
             [""; 0]

@@ -24,10 +24,11 @@ pub struct Sample {
     pub applied_index: u64,
 }
 
-/// Reports members that switched back to a superseded leader within the same term.
+/// Reports members that went back to following an earlier leader within the same term.
 ///
-/// Anneal uses openraft's default leader ids, which are ordered by term and then by member id. A
-/// term can therefore have several leaders in sequence, but only in ascending order of their ids.
+/// Unlike in standard Raft, a term can have several successive leaders, because Anneal uses
+/// openraft's default leader ids of the form `(term, member id)`. Each new leader in a term must
+/// have a higher member id.
 pub fn two_leaders(samples: &[Sample]) -> Vec<String> {
     let mut newest: BTreeMap<(u64, u64), u64> = BTreeMap::new();
     let mut violations = Vec::new();

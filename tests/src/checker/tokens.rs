@@ -16,7 +16,8 @@ pub fn fencing_violations(journal: &[Record]) -> Vec<String> {
         let JournalEvent::Effect(did) = &record.what else {
             continue;
         };
-        // A lookup by name is not tied to an instance.
+        // Fencing tokens are compared per instance, so skip lookups by name, which identify no
+        // instance.
         let of_instance = |call: &&Call| call.fencing && !call.instance.is_empty();
         let Some(call) = calls.get(&record.call).filter(of_instance) else {
             continue;

@@ -49,8 +49,8 @@ pub struct Behaviour {
     pub throttle: u64,
     /// Rate of [`Fault::Hang`].
     pub hang: u64,
-    /// Rate of [`Fault::LandLate`]. Applies only to calls with a fencing token, since other calls
-    /// have no guarantee against late effects.
+    /// Rate of [`Fault::LandLate`]. Only calls with a fencing token get this fault, because without
+    /// a token the cloud cannot reject a call that takes effect too late.
     pub land_late: u64,
     /// Maximum extra delay of a slow call, in milliseconds.
     pub slow_ms: u64,

@@ -46,7 +46,8 @@ pub struct Body {
     /// Ids of the objects that this object references.
     #[serde(default)]
     pub refs: Vec<String>,
-    /// The values that the referenced objects had when this body was written.
+    /// Copies of the `value` of each referenced object, as the caller knew them when it wrote this
+    /// body.
     #[serde(default)]
     pub saw: Vec<u64>,
     /// An optional location.
@@ -116,7 +117,7 @@ pub enum JournalEvent {
         key: Option<String>,
         /// The fencing token, or 0 if the call had none.
         token: u64,
-        /// Whether the caller asked the cloud to enforce the token.
+        /// Whether the caller asked the cloud to reject this call if its fencing token is outdated.
         fencing: bool,
         /// The object id in the request path, if any.
         id: Option<String>,

@@ -29,8 +29,8 @@ use crate::SeededRng;
 /// How long a hung call withholds its response. Longer than any caller's timeout.
 const HANG_DURATION: Duration = Duration::from_secs(60);
 
-/// After this many calls, any enabled fault that has not occurred yet is forced at the next
-/// opportunity, so that short runs also cover rare faults.
+/// Number of calls after which the cloud stops relying on chance, and injects each enabled fault
+/// that has not occurred yet. This way, short runs also cover rare faults.
 const CALLS_BEFORE_FORCING: u64 = 100;
 
 struct Cloud {
@@ -125,8 +125,8 @@ fn parse_call(
     let (stack, name) = (stack.unwrap_or_default(), name.unwrap_or_default());
     let call = Call {
         operation,
-        // A lookup by name may omit the instance, because the caller may not know the object's
-        // owner.
+        // Every call needs the `x-instance` header, except `Find`: a caller that looks up an object
+        // by name may not know which instance owns the object.
         instance: instance.or_else(|| (operation == Operation::Find).then(String::new))?,
         resource: (stack.clone(), name.clone()),
         key: header(headers, "idempotency-key"),
@@ -205,8 +205,9 @@ async fn execute_call(cloud: Shared, call: Call, arrival: JournalEvent) -> Respo
     (status, "injected fault").into_response()
 }
 
-/// Journals the arrival of a call and chooses its fault. Returns the call's number, the fault, the
-/// latency, and the extra delay that applies to a late effect.
+/// Records a call's arrival in the journal and decides which fault to inject, if any. Returns the
+/// call's sequence number, the fault, the call's latency, and the extra delay to use if the fault
+/// is `LandLate`.
 fn admit_call(
     cloud: &Shared,
     call: &Call,

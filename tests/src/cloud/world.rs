@@ -23,7 +23,8 @@ pub struct Object {
 #[derive(Clone, Debug)]
 pub(crate) struct Call {
     pub(crate) operation: Operation,
-    /// The ownership tag. Empty for a lookup by name.
+    /// The tag that identifies the Anneal instance that owns the object. Empty if the call looks up
+    /// objects by resource name instead.
     pub(crate) instance: String,
     /// The stack name and resource name.
     pub(crate) resource: (String, String),
@@ -45,8 +46,9 @@ pub struct World {
     responses: HashMap<String, Object>,
     /// The largest fencing token seen, by tag.
     token_by_tag: HashMap<String, u64>,
-    /// For each `(stack, resource name)`, the largest fencing token that a lookup by name has
-    /// carried. A later create with that name and a smaller token is rejected.
+    /// The highest fencing token of any lookup by name, for each `(stack, resource name)`. A create
+    /// for that name with a lower token is rejected, so a delayed create cannot invalidate the
+    /// lookup's result.
     token_by_name: HashMap<(String, String), u64>,
 }
 

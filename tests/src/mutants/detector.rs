@@ -71,12 +71,12 @@ impl fmt::Display for Detector {
     }
 }
 
-/// Budget within which the tests must catch a mutant.
+/// How long the tests may run before the injected bug counts as undetected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum DetectionBudget {
     /// Number of random histories, for simulation tests.
     Histories(u64),
-    /// Timeout in seconds, for all other tests.
+    /// A timeout in seconds, for tests that are not simulations.
     Seconds(u64),
 }
 
@@ -105,7 +105,7 @@ impl fmt::Display for DetectionBudget {
     }
 }
 
-/// Result of running a detector.
+/// The result of running the tests that should detect a mutant.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct DetectorOutcome {
     /// Failure message, or `None` if the tests passed.

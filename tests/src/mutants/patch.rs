@@ -13,7 +13,8 @@ pub struct Mutant {
     pub breaks: String,
     /// Tests that must catch the bug (the `Found by:` header).
     pub detector: Detector,
-    /// Budget for catching the bug (the `Within:` header).
+    /// How many simulation runs or seconds the tests may take to detect the bug (the `Within:`
+    /// header).
     pub budget: DetectionBudget,
     /// Full file content. `git apply` ignores the header.
     pub text: String,

@@ -26,7 +26,7 @@ impl MutantOutcome {
     }
 }
 
-/// Result of a single detector run.
+/// The result of running a set of tests against one mutant, or against the unmodified code.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct MutantResult {
     /// Name of the mutant, or `None` for the unmodified code.
@@ -35,10 +35,11 @@ pub struct MutantResult {
     pub breaks: String,
     /// Package, target and filter of the tests that ran.
     pub instrument: String,
-    /// Budget of the run, in histories or seconds.
+    /// The limit within which the tests had to detect the bug: a number of simulation runs, or
+    /// seconds.
     pub within: String,
     pub verdict: MutantOutcome,
-    /// Number of random histories needed to catch the mutant.
+    /// Number of random simulation runs that it took to detect the injected bug.
     pub histories: Option<u64>,
     /// Test duration in milliseconds, excluding the build.
     pub took_ms: u64,

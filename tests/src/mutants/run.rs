@@ -80,8 +80,8 @@ impl MutationSettings {
     }
 }
 
-/// Returns the distinct detectors. If several mutants share a detector, the largest of their
-/// budgets is used.
+/// Returns each distinct set of tests (`Detector`) that the mutants name, with the largest budget
+/// that any mutant gives those tests.
 fn detector_budgets(mutants: &[Mutant]) -> BTreeMap<Detector, DetectionBudget> {
     let mut budgets = BTreeMap::new();
     for mutant in mutants {

@@ -26,8 +26,9 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of equal periods into which a run is divided. The first period is the warm-up.
 const PERIODS: usize = 4;
 
-/// Maximum growth of the median usage from the second period to the last, in percent. The median
-/// ignores brief spikes such as compactions.
+/// Growth in resource usage, in percent, above which the test reports a leak. Compares the last
+/// period of the run with the second, because the first is the warm-up. Medians are used to ignore
+/// brief spikes such as compactions.
 const MAX_GROWTH_PERCENT: u64 = 10;
 
 /// Settings for a soak test.
@@ -118,7 +119,8 @@ pub struct SoakReport {
     pub log_index: u64,
     /// Resource usage of each member.
     pub members: Vec<MemberUsage>,
-    /// Violations: metrics that grew, and changes that failed.
+    /// The reasons why the soak test failed: resource usage that grew beyond the limit, and stack
+    /// changes that failed.
     pub guilty: Vec<String>,
 }
 

@@ -35,7 +35,8 @@ fn locate(package: &str, name: &str) -> PathBuf {
     binary
 }
 
-/// Builds a binary into `dir` with the same features as `make test`, so nothing is recompiled.
+/// Builds a binary into `dir`. Enables the same Cargo features as `make test`, so that the
+/// dependencies from that build are reused.
 fn build(dir: &Path, package: &str, name: &str) {
     let mut cargo = Command::new(std::env::var_os("CARGO").unwrap_or_else(|| "cargo".into()));
     cargo
@@ -48,8 +49,8 @@ fn build(dir: &Path, package: &str, name: &str) {
     if let Some(target) = dir.parent() {
         cargo.env("CARGO_TARGET_DIR", target);
     }
-    // Cargo sets these variables for the running test. Some build scripts watch them, so passing
-    // them on would recompile most dependencies.
+    // Remove the variables that Cargo set for the running test. Some build scripts rerun when these
+    // variables change, so the nested build would otherwise recompile most dependencies.
     let prefixes = ["CARGO_MANIFEST_", "CARGO_PKG_"];
     for (variable, _) in std::env::vars_os() {
         let text = variable.to_string_lossy();

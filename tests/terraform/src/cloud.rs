@@ -109,7 +109,8 @@ impl CloudClient {
         Ok(remote.map(|remote| merge_remote(object, &remote)))
     }
 
-    /// Lists all objects, each merged into a copy of `empty`.
+    /// Lists all objects in the cloud as Terraform values. Each value is a copy of `empty`, with
+    /// the attributes that the cloud reports filled in.
     pub(crate) async fn list(&self, empty: &Value) -> Result<Vec<Value>, String> {
         let request = self.client.post(format!("{}/control/inventory", self.url));
         let (_, response_body) = send_with_retries(request).await?;
@@ -132,7 +133,8 @@ impl CloudClient {
     }
 }
 
-/// Returns the current credential, which is the only one that the cloud accepts.
+/// Reads the file named by `REHEARSAL_CREDENTIALS`. Calls fail to authenticate unless the provider
+/// was configured with the file's current contents.
 fn current_key() -> Option<String> {
     std::fs::read_to_string(std::env::var_os("REHEARSAL_CREDENTIALS")?).ok()
 }

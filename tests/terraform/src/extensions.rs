@@ -1,5 +1,5 @@
-//! The provider's functions, `provider_meta` block and ephemeral resource, which only
-//! configurations in Terraform's language can use.
+//! Features of the test provider that Terraform configurations can use but templates cannot:
+//! provider functions, the `provider_meta` block and ephemeral resources.
 
 use std::collections::BTreeMap;
 
@@ -77,7 +77,8 @@ pub(crate) fn default_comment(meta: Option<&DynamicValue>) -> Option<Value> {
     text(&meta, "comment").map(Value::string)
 }
 
-/// Opens a `rehearsal_login`, or a `rehearsal_token`, whose value is derived from its name.
+/// Handles `OpenEphemeralResource` for `rehearsal_login` and `rehearsal_token`. The value of a
+/// `rehearsal_token` is `token of NAME`.
 pub(crate) fn open_token(request: &OpenEphemeralResourceRequest) -> OpenEphemeralResourceResponse {
     if request.type_name == LOGIN {
         return OpenEphemeralResourceResponse {

@@ -1,8 +1,8 @@
-//! Resource identities in the lifecycle of `rehearsal_thing`.
+//! Checks that Anneal stores and upgrades the Terraform resource identity of a `rehearsal_thing`.
 //!
-//! If `REHEARSAL_IDENTITY_VERSION` is set, a create returns an identity, and later plans, updates
-//! and deletes fail unless the host sends that identity back. Every identity schema version has its
-//! own value, so an identity that was not upgraded is rejected too.
+//! If `REHEARSAL_IDENTITY_VERSION` is set, a create returns an identity. Later plans, updates and
+//! deletes fail unless Anneal sends that identity back. The expected identity differs for each
+//! schema version, so these calls also fail if Anneal skips the upgrade.
 
 use anneal_terraform::value::{Type, Value, ValueExt as _};
 use anneal_terraform::wire::{
@@ -23,7 +23,8 @@ pub(crate) fn version() -> Option<i64> {
         .ok()
 }
 
-/// Returns the identity of every object under the current schema version.
+/// Returns the resource identity for the configured identity schema version. All objects share the
+/// same identity.
 pub(crate) fn current() -> Option<ResourceIdentityData> {
     let name = Value::string(format!("identity {}", version()?));
     let identity = Value::object([("name", name), ("stack", null())]);

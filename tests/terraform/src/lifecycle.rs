@@ -23,9 +23,11 @@ use crate::identity::{self, identity_type};
 use crate::objects::{null, number, resolve_unknowns, set, text};
 use crate::schemas::{LEGACY_TYPE, THING};
 
-/// Private data that the host must store with the state and send back in later requests.
+/// Opaque `private` bytes that the provider returns with a state. Anneal must store them and pass
+/// them back in later requests.
 const STATE_PRIVATE: &[u8] = b"of a rehearsal";
-/// Private data that the host must pass from the plan to the apply request.
+/// Opaque `private` bytes that the provider returns with a plan. Anneal must pass them back in the
+/// apply request.
 const PLAN_PRIVATE: &[u8] = b"of a plan";
 /// Largest `value` that passes validation.
 const VALUE_MAX: u64 = 1_000_000;
@@ -51,7 +53,8 @@ fn path(attribute: &str) -> AttributePath {
     }
 }
 
-/// Encodes a value that the provider built from its own schema.
+/// Encodes a value for a response. Panics on a type mismatch, which would be a bug because the
+/// provider builds these values from its own schema.
 fn encode(value: &Value, ty: &Type) -> Option<DynamicValue> {
     Some(value.to_wire(ty).expect("value does not match its type"))
 }
@@ -253,7 +256,8 @@ impl Provider {
             let moves = prior.get("place") != planned.get("place");
             let replaces = !prior.is_null() && (moves || forces_replacement(&planned));
             if request.type_name == LEGACY_TYPE {
-                // Like the legacy SDK, this type cannot distinguish null from an empty string.
+                // Imitate Terraform's legacy plugin SDK, which turns a null string into an empty
+                // string.
                 if planned.get("note").is_some_and(Value::is_null) {
                     set(&mut planned, "note", Value::string(""));
                 }
@@ -524,9 +528,10 @@ impl Provider {
     }
 }
 
-/// Returns whether an update sends the write-only password. In the mode `keep_password`, the
-/// password is sent only if `value` changes. This imitates providers that resend a write-only
-/// argument only when a companion version argument changes.
+/// Returns whether an update sends the write-only `password` argument to the cloud. Normally, a
+/// configured password is always sent. In the `keep_password` mode, it is sent only if `value`
+/// changes too. This imitates real providers, which pair a write-only argument with a version
+/// argument.
 fn sends_password(config: &Value, prior: &Value, planned: &Value) -> bool {
     !config.get("password").is_none_or(Value::is_null)
         && (mode() != "keep_password" || prior.get("value") != planned.get("value"))

@@ -1,5 +1,6 @@
-//! Tokens that expire. `rehearsal_login` is both a data source and an ephemeral resource. Its
-//! `token` is valid for as long as the contents of its `file` stay the same.
+//! Simulates provider credentials that expire. `rehearsal_login`, available as a data source and as
+//! an ephemeral resource, issues a `token` based on the contents of `file`. A test makes the token
+//! expire by changing that file.
 
 use std::sync::{Mutex, PoisonError};
 
@@ -10,7 +11,7 @@ use anneal_terraform::wire::{ConfigureRequest, DynamicValue};
 use crate::objects::{set, text};
 use crate::schemas::login_schema;
 
-/// The start of a token, which continues with `FILE:CONTENTS`.
+/// Prefix of every login token. The full format is `login:FILE:CONTENTS`.
 const PREFIX: &str = "login:";
 
 /// The provider's `token` argument.
@@ -21,7 +22,8 @@ fn current_token(file: &str) -> String {
     format!("{PREFIX}{file}:{contents}")
 }
 
-/// Returns the result of the data source or of the ephemeral resource.
+/// Evaluates `rehearsal_login`, as a data source or an ephemeral resource. Returns `config` with
+/// `token` set to the currently valid token.
 pub(crate) fn log_in(config: Option<&DynamicValue>) -> Option<DynamicValue> {
     let ty = login_schema().block.implied_type();
     let mut login = Value::from_wire(config, &ty).ok()?;

@@ -129,7 +129,8 @@ fn restored_cluster_stays_paused_until_resumed() {
             found => Err(format!("{found:?}")),
         }
     });
-    // This stack's file exists but is not in the backup. A plain `up` fails and suggests `--adopt`.
+    // The stack `later` is not in the backup, but its file still exists. Recreating the stack with
+    // a plain `up` must fail and suggest `--adopt`.
     let template = cluster.dir().join("later.yaml");
     let template = template.to_str().expect("a UTF-8 path");
     let rejected = cluster.anneal().run(&["up", "later", "-f", template]);
@@ -185,7 +186,8 @@ fn objects_created_after_backup_are_adopted_not_recreated() {
     cluster.anneal().ok(&restore);
     cluster.members[0].restart_with_data_dir(fresh, Vec::new());
     assert!(is_paused(&cluster));
-    // The preview must be the same before and after the stack is declared again.
+    // Preview the adoption now, before the stack is submitted to the restored cluster. The preview
+    // after the submission must show the same actions.
     let new = cluster.dir().join("new.yaml");
     let new = new.to_str().expect("a UTF-8 path");
     let preview = ["up", "new", "-f", new, "--adopt", "--preview"];
@@ -249,8 +251,8 @@ fn cluster_recovers_from_single_survivor() {
     assert!(Path::new(summary["before"].as_str().expect("a path")).exists());
     cluster.members[2].restart();
     assert!(is_paused(&cluster));
-    // An update with `--adopt` is accepted even though the outcome of the interrupted create is
-    // still unknown.
+    // The recovered cluster does not know yet whether the interrupted create in `slow` took effect.
+    // An update with `--adopt` must be accepted anyway.
     let again = ["stack", "update", "slow", "-f", slow, "--adopt"];
     cluster.anneal().ok(&again);
     let pending = pending_actions(&cluster);
@@ -358,7 +360,8 @@ fn recovery_is_rejected_while_original_cluster_is_healthy() {
     let restore = ["cluster", "restore", backup, "--data-dir", &fresh_path];
     cluster.anneal().ok(&restore);
     cluster.members[4].restart_with_data_dir(fresh, Vec::new());
-    // A restarted member contacts every peer, including the restored member.
+    // Restart a member of the old cluster. On startup it contacts every peer address, and so
+    // discovers the restored cluster.
     cluster.members[1].restart();
     let endpoints = [0, 1, 2, 3].map(|member| cluster.members[member].address().to_owned());
     let others = Anneal::against(&endpoints.join(","), cluster.dir());

@@ -1,5 +1,5 @@
-//! Tests the chaos harness's operator against a real member, in situations that a chaos run reaches
-//! only rarely.
+//! Tests `Operator`, the simulated human operator of the chaos harness, against a real member. The
+//! tests set up situations that random chaos runs rarely produce.
 
 use std::{collections::BTreeSet, path::Path};
 
@@ -18,8 +18,8 @@ use serde_json::json;
 
 const STACK: &str = "s";
 
-/// The resource under test. The name has an odd number because the chaos harness's templates look
-/// up odd-numbered objects by name, which lets a restored cluster adopt them.
+/// The resource under test. The number in the name must be odd: the chaos templates look up only
+/// odd-numbered objects by name, and a restored cluster needs such a lookup to adopt an object.
 const RESOURCE: &str = "r1";
 
 struct Fixture {
@@ -39,7 +39,8 @@ impl Fixture {
         }
     }
 
-    /// Declares the resource as an object that cannot be updated in place.
+    /// Submits a stack that contains only `RESOURCE`, with the given `value`. The object is
+    /// immutable, so a new value requires a replacement.
     async fn submit(&self, value: u64, adopt: bool) {
         let item = Item {
             value,
@@ -75,7 +76,8 @@ impl Fixture {
         .await;
     }
 
-    /// Acts as the operator until the stack converges, and returns the requests other than retries.
+    /// Lets the simulated operator unblock the stack until it converges. Returns the operator's
+    /// requests, except for retries.
     async fn converge(&self, situation: Situation) -> Vec<Intervention> {
         let operator = Operator {
             client: &self.client,
@@ -108,9 +110,9 @@ async fn adopted_object_that_needs_replacement_is_marked() {
     let mut fixture = Fixture::start();
     let anneal = fixture.cluster.anneal();
 
-    // Make creates fail until the backup is taken, so that the backup records the instance but no
-    // object. The restored cluster then finds the object by its ownership tag and adopts it,
-    // although the template has changed in the meantime.
+    // Make all creates fail until the backup is taken, so that the backup contains the instance but
+    // no object. The object is created afterwards. The restored cluster finds that object by its
+    // ownership tag and adopts it, even though the object no longer matches the template.
     let throttled = Behaviour {
         throttle: 1_000,
         ..Behaviour::reliable()

@@ -15,7 +15,8 @@ use tokio::sync::Semaphore;
 /// more runs than cores, leases keep expiring and the runs take longer than they would in sequence.
 static CONCURRENT_RUNS: Semaphore = Semaphore::const_new(2);
 
-/// Number of writes per client in each step of a fault.
+/// Number of writes that each client sends in each of a fault's three phases: while the fault is
+/// injected, while it is active, and during recovery.
 const WRITES_PER_STEP: u32 = 1;
 
 /// Runs a chaos test that injects each of `faults` once. The faults in `as_root` are added if the
@@ -69,8 +70,8 @@ async fn short_run(
         );
     }
     let all = report.all_operations();
-    // The threshold is met even on a slow machine: the run waits for 8 more acknowledged writes at
-    // least three times, which makes at least 24.
+    // This threshold does not depend on machine speed. At least three times, the run waits until 8
+    // more writes have been acknowledged, so at least 24 succeed.
     assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     let deletions = &report.ruling.deletions;
@@ -79,8 +80,8 @@ async fn short_run(
         report.leaked_processes, [""; 0],
         "processes are left behind"
     );
-    // This thread spawned the members, so its list of children shows any that remain, including
-    // zombies.
+    // Check that no member process remains, not even as a zombie. This thread spawned the members,
+    // so `/proc` lists them as its children.
     let children = std::fs::read_to_string("/proc/thread-self/children").unwrap_or_default();
     assert_eq!(children, "", "child processes are left behind");
     report

@@ -43,7 +43,8 @@ fn await_converged(anneal: &Anneal) {
     });
 }
 
-/// Waits until the held actions are `expected`, given as `ACTION RESOURCE` in sorted order.
+/// Waits until exactly the `expected` actions are waiting for approval. Each entry has the form
+/// `ACTION RESOURCE`, and the list must be sorted.
 async fn await_held(cluster: &Cluster, expected: &[&str]) -> Vec<v1::HeldAction> {
     let client = cluster.connector().client(TEST_TIMEOUT).unwrap();
     eventually_async(&format!("{expected:?} are held"), async || {
@@ -167,7 +168,8 @@ async fn plan_that_always_replaces_needs_approval_for_each_replacement() {
     let cluster = Cluster::start_with(plugins.variables(), 1, &[]);
     let anneal = cluster.anneal().with_variables(plugins.variables());
     let cloud = start_cloud(&cluster);
-    // Reads omit `place`, which cannot be updated, so every plan requires a replacement.
+    // With the `forget_place` fault, the provider omits `place` when it reads the object. That
+    // attribute cannot be updated in place, so every plan replaces the object.
     let template = json!({
         "heat_template_version": "2021-04-16",
         "providers": {
@@ -224,8 +226,8 @@ async fn mass_disappearance_is_held_until_the_objects_reappear() {
     await_converged(&anneal);
     assert_eq!(writes(&cloud), created);
 
-    // Deleting the stack empties the cloud, which shows that Anneal still owns the original
-    // objects.
+    // Check that Anneal still tracks the original objects: deleting the stack must remove all of
+    // them from the cloud.
     anneal.ok(&["stack", "delete", STACK, "--wait"]);
     assert_eq!(cloud.inventory().await.unwrap(), []);
 }

@@ -1,5 +1,6 @@
-//! Tests software deployments through the Heat API of a real member, with servers in the fake cloud.
-//! The tests take the agent's part: they read a server's metadata and post to the signal URLs.
+//! Tests Heat software deployments through the API of a real member, with servers in the fake
+//! cloud. Normally, an agent on each server reads its deployments from the server's metadata and
+//! posts the results to signal URLs. The tests do this in place of the agent.
 
 use anneal_tests::{Cluster, eventually_async, openstack::OpenStack};
 use openstack_sdk::types::ServiceType;
@@ -106,8 +107,9 @@ impl World {
         response.await.unwrap_or_default()["server"]["status"].clone()
     }
 
-    /// Waits until `path` lists exactly the `expected` configs, each as `NAME ACTION`, and returns
-    /// the last config.
+    /// Waits until the API offers exactly the `expected` software configs to a server's agent, and
+    /// returns the last config. Each entry has the form `NAME ACTION`. `path` holds the URL path
+    /// and the JSON pointer to the list in the response.
     async fn published_at(&self, path: (&str, &str), expected: &[&str]) -> Value {
         let (url, pointer) = (self.url(path.0), path.1);
         eventually_async(&format!("the agent sees {expected:?}"), async || {
@@ -131,7 +133,8 @@ impl World {
             .await
     }
 
-    /// Reports the exit code of a config, with the config's action as standard output.
+    /// Reports that a software config finished with exit code `code`, as a server's agent would.
+    /// The reported standard output is the name of the action, such as `CREATE`.
     async fn signal(&self, config: &Value, code: u8) {
         let output = input(config, "deploy_action");
         let body = json!({"deploy_status_code": code, "deploy_stdout": output});
@@ -146,7 +149,8 @@ impl World {
         self.signal(&self.published(expected).await, 0).await;
     }
 
-    /// Creates the stack `s` with a server and the deployment `app`, which runs on every action.
+    /// Creates the stack `s` with a server and the software deployment `app`. The deployment runs
+    /// on every lifecycle action, such as create, suspend and delete.
     async fn with_app() -> Self {
         let world = Self::new().await;
         world.create("default", "s", app(), json!({})).await;
@@ -226,8 +230,8 @@ async fn deployments_run_in_order_while_the_server_runs_and_survive_crashes() {
     let first = world.published(&["addon SUSPEND", "app RESUME"]).await;
     assert_eq!(world.nova(Method::GET, &id).await, "ACTIVE");
     world.signal(&first, 0).await;
-    // `addon` uses the output of `app`. If resuming had changed that output, `addon` would be
-    // published with the action UPDATE.
+    // Expect RESUME for `addon`, not UPDATE. `addon` uses an output of `app`, so UPDATE would mean
+    // that resuming `app` had changed that output.
     world.published(&["addon RESUME", "app RESUME"]).await;
     world.change(Method::POST, by_name, json!({})).await;
     world.until("s", "RESUME_COMPLETE").await;

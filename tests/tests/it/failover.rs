@@ -13,8 +13,8 @@ use serde_json::{Map, json};
 const LAYERS: usize = 4;
 const WIDTH: usize = 12;
 
-/// Additional flags for the members. The default timings are fast enough for tests and tolerate a
-/// shared machine.
+/// Extra command-line flags for the members. None are needed: the default timeouts are short enough
+/// for tests, and long enough for a busy machine.
 const FLAGS: [&str; 0] = [];
 
 fn start() -> (Cluster, Objects) {
@@ -119,7 +119,8 @@ fn converges_after_all_members_are_killed() {
     assert_deletion_leaves_nothing(&cluster, &objects);
 }
 
-/// Number of resources in the large stack, chosen so that its change is staged in twenty parts.
+/// Number of resources in the large stack. A change of this size does not fit in one log entry, and
+/// is written in twenty parts.
 const LARGE_STACK_SIZE: usize = 10_000;
 
 /// Returns the index of the last applied entry of whichever member responds.
@@ -139,8 +140,8 @@ fn staged_change_survives_leader_kill() {
     let template = json!({"heat_template_version": "2021-04-16", "resources": resources});
     fs::write(cluster.dir().join("large.json"), template.to_string()).expect("a template");
     let anneal = cluster.anneal();
-    // The test follows the progress of the staged change by counting log entries. Wait for the
-    // engines to register first, so that their entries are not counted.
+    // The large stack is written in many log entries, and the test counts entries to see how far
+    // the write has got. Engine registrations also add entries, so wait for them first.
     eventually("all engines are registered", TEST_TIMEOUT, || {
         let engines = anneal.json(&["engine", "list"])?;
         let is_complete = engines.as_array().is_some_and(|it| it.len() == 3);

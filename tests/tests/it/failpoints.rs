@@ -23,8 +23,8 @@ const LOG_POINTS: [&str; 4] = [
 /// acknowledged.
 const GROUPS: u32 = 40;
 
-/// Number of changes to submit. This is more than fit in `GROUPS` batches, so the crash is always
-/// reached.
+/// Number of changes to submit. Writing this many takes more than `GROUPS` log writes, so the
+/// member always reaches the failpoint and crashes.
 const CHANGES: usize = 200;
 
 /// A single-member cluster and the names of the stacks whose creation was acknowledged.

@@ -21,8 +21,8 @@ const POINTS: [&str; 6] = [
     "rows_written",
 ];
 
-/// Returns how many times to pass the failpoint before panicking. A single member saves its vote
-/// only once, at startup.
+/// Returns how many times the member passes the failpoint before it panics. Vote failpoints must
+/// fire at once, because the only member of a cluster saves its vote just once, at startup.
 fn hits_before_panic(point: &str) -> u32 {
     if point.starts_with("vote") { 0 } else { 6 }
 }

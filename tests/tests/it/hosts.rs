@@ -75,7 +75,7 @@ fn machine_id_is_hidden_but_legacy_host_id_is_kept() {
         "{found:?}"
     );
 
-    // The first release used the raw machine id as the host id.
+    // Simulate a member of the first release, which used the unmodified machine id as its host id.
     let page = machine.path("page");
     fs::write(machine.path("one.yaml"), TEMPLATE.replace("PATH", &page)).expect("a template");
     let before = machine.launch("early", &[], &["--host-id", &id]);

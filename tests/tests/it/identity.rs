@@ -13,7 +13,8 @@ fn up(cluster: &Cluster, stack: &str, resources: Value) {
     cluster.anneal().ok(&["up", stack, "-f", &file]);
 }
 
-/// Submits a stack, and waits for an event that contains `reason`.
+/// Submits a stack that the cluster accepts, and waits until an event shows that a resource's
+/// create failed with `reason`.
 fn assert_create_rejected(cluster: &Cluster, stack: &str, resources: Value, reason: &str) {
     let file = write_template(cluster, stack, &resources);
     let anneal = cluster.anneal();
@@ -132,7 +133,8 @@ fn an_object_of_two_identical_commands_is_deleted_with_the_last() {
     up(&cluster, "two", json!({"row": row}));
     delete(&cluster, "one");
     assert!(path.exists());
-    // Renaming without `moved` creates the new resource, and then deletes the old one.
+    // A rename without `moved` creates a new resource and then deletes the old resource. Both refer
+    // to the same file, which must survive that delete.
     up(&cluster, "two", json!({"renamed": row}));
     assert!(path.exists());
     delete(&cluster, "two");
@@ -175,7 +177,8 @@ fn forced_directory(path: &Path) -> Value {
     json!({"type": "Anneal::Directory", "properties": {"path": path, "force": true}})
 }
 
-/// Waits for an event which says that `inner` prevents the deletion of a directory.
+/// Waits until the stack's events report that a directory cannot be deleted because it contains
+/// `inner`, which Anneal manages separately.
 fn await_blocked_by(cluster: &Cluster, stack: &str, inner: &Path) {
     let reason = format!("{}, which Anneal manages separately", inner.display());
     eventually("the deletion is refused", TEST_TIMEOUT, || {
@@ -247,8 +250,8 @@ fn forced_delete_removes_plain_files_of_its_own_stack() {
     resources["file"]["depends_on"] = json!("top");
     resources["top"] = forced_directory(&top);
     up(&cluster, "site", resources);
-    // Keep the file in the template, so that only the forced deletion of its directory can remove
-    // the file.
+    // Move `top` elsewhere, but keep the file declared at its old path. Anneal then has no reason
+    // to delete the file itself, so only the forced deletion of the old directory can remove it.
     let mut remaining = file(&top.join("page"), "text");
     remaining["top"] = forced_directory(&cluster.dir().join("elsewhere"));
     remaining["file"]["drift"] = json!("report");

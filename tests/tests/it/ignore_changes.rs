@@ -35,7 +35,8 @@ fn repair(cluster: &Cluster) {
     cluster.anneal().ok(&["stack", "check", "s", "--wait=60s"]);
 }
 
-/// Declares a pool. Without an `update` request, changing the body replaces the pool.
+/// Returns an HTTP resource named `pool`. `method` is the HTTP method for in-place updates. If
+/// `method` is `None`, any change to the body replaces the object.
 fn pool(service: &RestService, method: Option<&str>, ignored: &Value, body: Value) -> Value {
     let update = method.map(|method| json!({"method": method, "path": "/{id}"}));
     let mut pool = service.resource("pools", "", json!({"body": body, "update": update}));
@@ -71,7 +72,8 @@ fn ignored_field_survives_repairs_and_updates_by_put_and_by_patch() {
         declare(json!(["body.desired"]), "v2", 4);
         assert_eq!(state(), [json!("v2"), json!(false), json!(9)], "{method}");
 
-        // The template's value applies again once the path is no longer ignored.
+        // Once `body.desired` is removed from `ignore_changes`, the template's value overwrites the
+        // external edit.
         declare(json!([]), "v2", 4);
         assert_eq!(state(), [json!("v2"), json!(false), json!(4)], "{method}");
         cluster.anneal().ok(&["stack", "delete", "s", "--wait=60s"]);

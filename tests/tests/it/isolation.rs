@@ -22,11 +22,11 @@ resources:
   a: {type: cycle.yaml}
   b: {type: cycle.yaml}
 ";
-/// Effectively disables the step limit, so that compiling the `slow` submission ends only if it is
-/// cancelled.
+/// Flags that effectively remove the limit on template evaluation steps. The template from `slow`
+/// then keeps compiling until it is cancelled.
 const NO_STEP_LIMIT: [&str; 2] = ["--max-template-steps", "1000000000000"];
-/// How long to observe a member's CPU usage, and the threshold in clock ticks (10 ms each) for
-/// considering it busy.
+/// `(duration, ticks)` for deciding whether a member is busy. The member's CPU time over `duration`
+/// is compared with `ticks`, where a tick is 10 ms.
 const WINDOW: (Duration, u64) = (Duration::from_millis(500), 10);
 
 fn stack(namespace: &str, name: &str) -> StackName {
@@ -180,7 +180,8 @@ fn expansion_by_the_leader_fails_the_group_when_it_exceeds_the_step_limit() {
         result.code != 0 && output.contains("more than 100000 steps"),
         "{output}"
     );
-    // An output that is too slow for an async worker thread is evaluated on a separate thread.
+    // This stack output is too expensive to evaluate on an async worker thread. The member must
+    // still return its value, by evaluating it on a separate thread.
     let shown = anneal.json(&["stack", "show", "s"]).unwrap().to_string();
     assert!(shown.contains("4999950000"), "{shown}");
 }
@@ -240,9 +241,9 @@ fn stalled_uploads_block_no_other_namespace() {
     assert!(stalled.iter().all(|upload| !upload.is_finished()));
 }
 
-/// Starts a cluster, sends it a slow submission, and waits until the leader is compiling. The
-/// client connects first to the member `offset` places after the leader, and can fail over to any
-/// member.
+/// Starts three members, submits a template that takes hours to compile, and waits until the leader
+/// is compiling. The client first connects to member `(leader + offset) % 3`, and can fail over to
+/// any other.
 fn compiling_cluster(runtime: &Runtime, offset: usize) -> (Cluster, usize, Submitting) {
     let cluster = Cluster::start(3, &NO_STEP_LIMIT);
     let leader = cluster.leader();
@@ -274,7 +275,9 @@ fn submission_is_not_sent_again_after_the_leader_died_compiling_it() {
 #[test]
 fn submission_is_sent_again_after_a_failure_that_it_cannot_have_caused() {
     let runtime = Runtime::new().unwrap();
-    // The leader shuts down, the leader freezes, or the forwarding member dies.
+    // Each case is (member that receives the request, member to signal, signal), with members
+    // counted from the leader. The leader shuts down or freezes, or the follower that forwarded the
+    // request is killed.
     for (offset, victim, signal) in [
         (0, 0, Signal::TERM),
         (0, 0, Signal::STOP),

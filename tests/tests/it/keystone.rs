@@ -140,7 +140,8 @@ fn start_cluster(cloud: &FakeOpenStack) -> Cluster {
         .expect("a file");
     fs::write(file.path(), clouds.to_string()).expect("the file can be written");
     let path = file.path().to_string_lossy().into_owned();
-    // The member reads this file only at startup.
+    // The member reads this `clouds.yaml` only at startup, so the file can be deleted once the
+    // cluster is running.
     let variables = vec![("OS_CLIENT_CONFIG_PATH".to_owned(), path)];
     let cluster = Cluster::start_with(variables, 1, &["--keystone", SERVICE]);
     drop(file);
@@ -174,14 +175,15 @@ fn stacks_use_submitter_credentials_even_after_token_expires() {
         "the network must belong to the submitter's project"
     );
 
-    // All stacks of the same user share a single trust.
+    // A second stack of the same user must reuse the Keystone trust, through which the user
+    // delegates access to Anneal.
     let (status, json) = demo.create("more", &NETWORK.replace("NAME", "more"));
     assert_eq!(status, StatusCode::CREATED, "{json}");
     let trusts = cloud.inventory()["trusts"].clone();
     assert_eq!(trusts.as_array().map(Vec::len), Some(1), "{trusts}");
 
-    // Delete the network after all tokens have expired. The trust lets the member recreate the
-    // network in the same project.
+    // Expire all tokens, then delete the network outside Anneal. The member must use the user's
+    // Keystone trust (delegated access) to recreate the network in the user's project.
     cloud.expire_tokens();
     let admin = KeystoneUser::log_in(&cloud, "admin", address);
     let (id, _) = &created[0];
@@ -236,7 +238,8 @@ resources:
         "{message}"
     );
 
-    // The member's own cloud credentials are also off limits.
+    // A Keystone user must not be able to use the member's own cloud credentials by naming their
+    // `clouds.yaml` entry.
     let template = format!(
         "{}providers: {{ it: {{ source: openstack, config: {{ cloud: {SERVICE} }} }} }}\n",
         NETWORK.replace("NAME", "theirs")

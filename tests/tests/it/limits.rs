@@ -53,8 +53,8 @@ fn leader_stays_responsive_with_a_thousand_idle_connections() {
     anneal.ok(&["stack", "create", "one", "-f", "one.yaml", "--wait"]);
     let open = open_files(&member);
     assert!(open < FILES / 2, "{open} files are open");
-    // Some connections were evicted to make room for new ones. The rest are closed by the idle
-    // timeout.
+    // The member must eventually close every idle connection, either to make room for a new
+    // connection or because of the idle timeout.
     for connection in &mut idle {
         connection
             .set_read_timeout(Some(TEST_TIMEOUT))
@@ -85,7 +85,8 @@ fn oversized_template_is_rejected_and_cluster_survives() {
         panic!("{error:?}");
     };
     assert_eq!(rejection.reason, "no_memory", "{rejection}");
-    // The client announces the size first, so the rejection arrives before the upload.
+    // The rejection must be quick. The client sends the template's size first, so the member can
+    // refuse without receiving the content.
     assert!(started.elapsed() < TEST_TIMEOUT, "{:?}", started.elapsed());
     for member in &mut cluster.members {
         assert!(!member.has_exited(), "{}", member.log());

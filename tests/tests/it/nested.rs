@@ -212,8 +212,8 @@ fn scaling_policy_signal_respects_group_limits() {
         anneal.ok(&["resource", "signal", "scaled", "more"]);
         wait_for_group(count);
     }
-    // Resubmitting the template keeps the group's size. The scale-down policy is still in its
-    // cooldown period and has no effect.
+    // The group must keep its three members. Resubmitting the template does not reset its size, and
+    // the `less` signal is ignored because that scaling policy is still in its cooldown period.
     anneal.ok(&["stack", "update", "scaled", "-f", &template]);
     anneal.ok(&["resource", "signal", "scaled", "less"]);
     wait_for_group(3);

@@ -265,8 +265,8 @@ impl FaultInjector {
         }
     }
 
-    /// Kills members in random order while requests are in flight: once the leader, once a
-    /// follower, and once either of the two.
+    /// Kills a member three times while cloud requests are in flight. In random order, the victims
+    /// are the leader, a follower, and a member with a randomly chosen role.
     fn kill_members(&mut self, calls: &[(&str, &str, &str)]) {
         let before = self.mutation_count();
         let mut after: Vec<_> = (0..KILLS)
@@ -396,7 +396,8 @@ async fn assert_no_duplicates(injector: &FaultInjector, empty: &Inventory) {
         }
     }
     let mut exists = created_since(&inventory(&injector.cloud), empty);
-    // Neutron creates these ports for routers and floating IPs, so the stack does not track them.
+    // Leave out the ports that Neutron creates by itself for routers and floating IPs, because they
+    // are not stack resources. Each such port must belong to an existing device.
     let all = injector.cloud.inventory();
     let ports = all["ports"].as_array().expect("ports").iter();
     let service_ports = ports.filter(|port| {

@@ -29,8 +29,9 @@ impl ObjectDirectory {
             fs::create_dir_all(OBJECTS_ROOT).expect("a directory below /tmp");
             let lock = File::open(OBJECTS_ROOT).expect("the directory was just created");
             flock(&lock, FlockOperation::LockExclusive).expect("a lock on a directory");
-            // The previous lock holder may have removed the directory, so check that the lock is on
-            // the current inode.
+            // The previous lock holder may have removed the directory while this process was
+            // waiting. A lock on the removed directory protects nothing, so retry unless the path
+            // still has the locked inode.
             let is_current = fs::metadata(OBJECTS_ROOT).is_ok_and(|now| {
                 let lock = lock.metadata().expect("an open directory");
                 (now.dev(), now.ino()) == (lock.dev(), lock.ino())
@@ -51,7 +52,8 @@ impl ObjectDirectory {
         Path::new(OBJECTS_ROOT).join("world")
     }
 
-    /// Returns the names of the files that the commands of `BUSY` created.
+    /// Returns the names of the files that were created by the command resources of the `BUSY`
+    /// stack.
     fn created_files(&self) -> Vec<String> {
         let mut names = self.names();
         names.retain(|name| name.starts_with('c'));
@@ -73,8 +75,8 @@ impl Drop for ObjectDirectory {
     }
 }
 
-/// A data directory recorded from an earlier release, and the member of the current build that runs
-/// on it.
+/// A data directory that an earlier release wrote. The tests start a member of the current build on
+/// this directory.
 struct Recording {
     member: Option<MemberProcess>,
     listen: String,
@@ -85,9 +87,9 @@ struct Recording {
     recorded_output: Map<String, Value>,
 }
 
-/// Runs `test` on the recordings of every release, each with an empty object directory. Uses only
-/// recordings that contain the `BUSY` stack if `with_busy` is set, and only those without it
-/// otherwise.
+/// Runs `test` on the data directories saved from earlier releases, each time with an empty object
+/// directory. `with_busy` selects either the data directories that contain the `BUSY` stack, or all
+/// others.
 fn for_each_recording(with_busy: bool, test: impl Fn(&mut Recording, &ObjectDirectory)) {
     let objects = ObjectDirectory::lock();
     let mut count = 0;
@@ -209,8 +211,8 @@ fn stack_snapshot(anneal: &Anneal, stack: &str) -> Value {
     })
 }
 
-/// Starts a member that runs no actions, and asserts that its output matches the recording for
-/// every stack.
+/// Asserts that the current build shows each stack as the earlier release did. The member starts
+/// with `--capacity 0`, so that no action can change the stacks.
 fn assert_output_unchanged(recording: &mut Recording) {
     let anneal = recording.start(&["--capacity", "0"]);
     let mut mismatches = Vec::new();
@@ -241,8 +243,8 @@ fn cleanly_stopped_directory_is_unchanged_and_still_works() {
             assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
         }
 
-        // Resource groups must keep the members that they had after a removal policy and a scaling
-        // signal were applied.
+        // The resource groups in `pools` were changed by a removal policy and a scaling signal. An
+        // update must preserve their members, and so must create no new revision.
         if let Some(old) = recording.recorded_output.get("default/pools") {
             let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
             let revision = &updated.expect("an update")["revision"];
@@ -317,8 +319,9 @@ fn killed_directory_finishes_work_without_loss_or_duplicates() {
     });
 }
 
-/// Recreates the objects as they could have been when the member was killed. Assumes that objects
-/// recorded as present exist, and that in-flight creates had no effect.
+/// Rebuilds the external objects that match the saved data directory, as of the time at which its
+/// member was killed. Creates each object that the state lists as present, and assumes that
+/// interrupted creates had no effect.
 fn reconstruct_objects(recording: &mut Recording, objects: &ObjectDirectory) {
     let short = ["--engine-heartbeat", "300ms", "--engine-lease", "1s"];
     let anneal = recording.start(&[&["--capacity", "0"], &short[..]].concat());

@@ -110,8 +110,8 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
         let overrides = json!({"body": body, "find": {"path": "?tag={instance}"}});
         service.resource("tagged", name, overrides)
     };
-    // Create an object that looks like `twin` but is owned by another resource. `twin` must not
-    // adopt it.
+    // Let another stack create an object with the name `twin`. The resource `twin` must not adopt
+    // that object later, because its ownership tag differs.
     let file = write_template(&cluster, "old", &json!({"first": tagged("twin")}));
     anneal.ok(&["up", "old", "-f", &file]);
     let resources = json!({

@@ -28,8 +28,8 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
     create(&cluster, "before");
     let leader = cluster.leader();
     let lagging = (leader + 1) % 3;
-    // Copy the directory while the member is an idle leader, so that the copy includes the current
-    // term.
+    // Take the copy of the data directory that is restored below. The member is already the leader
+    // and is idle, so the copy has the current Raft term and lacks only later entries.
     let old = cluster.dir().join("old");
     copy(cluster.members[leader].data_dir(), &old);
     cluster.members[lagging].kill();
@@ -40,9 +40,10 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
     fs::remove_dir_all(&directory).expect("the data directory can be removed");
     fs::rename(&old, &directory).expect("the copy replaces the data directory");
     cluster.members[leader].restart();
-    // Either outcome is valid. The member detects the rollback and exits only if its last messages
-    // reached its peers before it was killed. Otherwise it looks like a leader that crashed during
-    // a write, and recovers the missing entries from its peers.
+    // The member now runs on an outdated copy of its data, and may either exit or rejoin. If its
+    // last messages reached its peers before it was killed, it detects the data loss and exits.
+    // Otherwise the loss looks like a crash during a write, and it fetches the missing entries from
+    // a peer.
     let rejoined = eventually("the member exits or rejoins", TEST_TIMEOUT, || {
         let member = &mut cluster.members[leader];
         match member.exit_status() {
@@ -57,8 +58,8 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
         }
     });
     if rejoined {
-        // Kill the only member that always had every entry. The remaining two members must not lose
-        // the acknowledged write.
+        // Kill the third member, the only one that neither lagged nor lost data. The acknowledged
+        // write then survives only if the old leader really recovered it.
         cluster.members[3 - leader - lagging].kill();
     }
 

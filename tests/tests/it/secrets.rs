@@ -23,8 +23,9 @@ fn encodings(text: &str) -> Vec<Vec<u8>> {
         hexadecimal.into(),
     ];
     for skipped in 0..3 {
-        // Keep only complete 3-byte groups, because the base64 characters at both ends depend on
-        // the adjacent bytes.
+        // Base64 encodes 3 bytes at a time. If `text` is embedded in other data, a partial group at
+        // either end is encoded together with unknown bytes, so search only for the complete
+        // groups.
         let whole = &text.as_bytes()[skipped..];
         let whole = &whole[..whole.len() / 3 * 3];
         variants.push(base64(whole));

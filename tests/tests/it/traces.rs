@@ -53,8 +53,8 @@ impl Collector {
         self.0.lock().expect("no panic").extend(spans);
     }
 
-    /// Waits for the span `name` in `trace`. Returns the span, and the names of the span and its
-    /// ancestors up to but excluding the span with id `root`.
+    /// Waits until the span `name` of `trace` has arrived. Returns that span and a list of names:
+    /// its own, its parent's, and so on. The list stops before the span whose id is `root`.
     fn wait_for_ancestry(&self, name: &str, trace: &str, root: &str) -> (Span, Vec<String>) {
         eventually(&format!("a span `{name}` in {trace}"), TEST_TIMEOUT, || {
             let spans = self.0.lock().expect("no panic");

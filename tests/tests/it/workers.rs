@@ -133,7 +133,7 @@ impl Drop for Worker {
 fn worker_resource_is_created_updated_and_deleted() {
     let shop = Shop::start(1);
     let worker = shop.start_worker();
-    // Templates often pass numbers as strings.
+    // Pass `amount` as a string, as templates often do. The worker must still receive a number.
     shop.declare(
         "create",
         &json!({"customer": "ada", "amount": "5"}),
@@ -255,8 +255,8 @@ fn worker_finishes_running_calls_before_shutdown() {
     });
     fs::write(shop.path("go"), "").expect("a file");
     worker.shut_down();
-    // No other worker is available to probe the invoice, so the stack can converge only if this
-    // worker reported its result.
+    // Convergence proves that the worker reported its result before it exited. Without that result,
+    // Anneal would need another worker to read the invoice's state, and none is running.
     shop.wait_until_converged();
     assert_eq!(shop.journal(), ["made bill"]);
 }

@@ -176,8 +176,8 @@ pub fn watch_violations(recordings: &[Recording]) -> Vec<String> {
     violations
 }
 
-/// Checks that events are unique, in log order and after the start position. An event must also
-/// arrive before any progress message that covers its index.
+/// Reports events that are duplicated, out of log order, or not after the watch's start position.
+/// Also reports an event that arrives after a progress message has declared its log index complete.
 fn out_of_order(recording: &Recording) -> Vec<String> {
     let mut violations = Vec::new();
     let mut last = match recording.start {
@@ -234,7 +234,8 @@ fn gaps(
         Scope::All => None,
         Scope::Named(_) => match recording.events().next() {
             Some(event) => Some(event.stack_id),
-            // The recording has no events, so the id of the watched stack is unknown.
+            // The stack's id can only be learned from its events. Without any event, the recording
+            // cannot be checked for gaps.
             None => return Vec::new(),
         },
     };
@@ -274,8 +275,9 @@ pub fn is_covered(recordings: &[Recording], index: u64) -> bool {
     all.into_iter().any(covers)
 }
 
-/// Maps each `(stack id, revision)` to the log index of its `revised` event. Also returns a
-/// violation for each place where a recording's revisions of a stack are not consecutive.
+/// Returns the log index at which each `(stack id, revision)` was created, according to the
+/// `revised` events. Also returns a violation wherever a watcher saw a stack's revision number
+/// change by anything other than +1.
 pub fn revisions(recordings: &[Recording]) -> (BTreeMap<(u64, u64), u64>, Vec<String>) {
     let mut revisions = BTreeMap::new();
     let mut violations = Vec::new();

@@ -46,8 +46,9 @@ fn data_source(path: &str) -> String {
     format!("data \"rehearsal_login\" \"a\" {{ file = {path:?} }}\n{result}")
 }
 
-/// Returns configurations that make the member process, rather than a plugin, read the file at
-/// `path`. Those with a provisioner read the file before they connect to `ssh`.
+/// Returns Terraform configurations that each make the member process itself, not a provider
+/// plugin, read the file at `path`. The provisioners among them use `ssh` as their target, but read
+/// the file before connecting.
 fn readers(path: &str, ssh: &TcpListener) -> [String; 5] {
     let port = ssh.local_addr().unwrap().port();
     let connection =
@@ -185,8 +186,8 @@ fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() 
     cluster.rejects("blue", &data_source("x"), "the type data.rehearsal_login");
     assert_eq!(cluster.take_starts(), [""; 0]);
 
-    // Upload a broken plugin with a newer version. Without the policy, that plugin would be
-    // selected and the apply would fail.
+    // Include a broken plugin with a higher version in the uploaded files. The policy must keep the
+    // member from selecting that plugin, or the apply fails.
     let uploaded = format!("terraform.d/plugins/{}", package("2.0.0"));
     project.write(&uploaded, "");
     write_executable(project.path(&uploaded), "#!/bin/sh\nexit 1\n");
@@ -280,8 +281,8 @@ fn secret_supplies_a_sensitive_variable_unless_the_submission_does() {
 
     cluster.set_secret("red", "TF_VAR_password", "rotated-password");
     red.ok(&["plan", "-refresh=true", "-detailed-exitcode"]);
-    // Delete the object to trigger a drift repair. A repair runs without a new plan, so it gets the
-    // rotated password only if the variable is evaluated when the action runs.
+    // Delete the object to trigger a drift repair, which must use the rotated password. A repair
+    // computes no new plan, so this checks that the variable is evaluated when the action runs.
     cluster.project.cloud.remove("a");
     red.run(&["stack", "check", "app"]);
     eventually("the repair uses the new password", TEST_TIMEOUT, || {

@@ -32,7 +32,8 @@ fn query(project: &Project, line: &str) -> Value {
 
 #[track_caller]
 fn assert_contains(text: &str, expected: &str) {
-    // Diagnostics may be wrapped.
+    // Undo the line wrapping and the `│` margin of diagnostics, so that `expected` can match across
+    // lines.
     let text = words(&text.replace('│', " ")).join(" ");
     assert!(text.contains(expected), "expected {expected:?} in: {text}");
 }

@@ -106,7 +106,8 @@ resources:
 }
 
 impl User {
-    /// Connects to the last member, which forwards to the leader if the cluster has several.
+    /// Creates a CLI runner that connects to the last member. In a cluster with several members,
+    /// this exercises the forwarding of requests to the leader.
     fn connect(cluster: &Cluster, host: &TempDir, token: String) -> Self {
         let mut variables = host_variables(host);
         variables.extend((!token.is_empty()).then(|| ("ANNEAL_TOKEN".into(), token.clone())));

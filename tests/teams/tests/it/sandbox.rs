@@ -11,7 +11,8 @@ use anneal_tests::{Cluster, Variables};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A cluster with encryption, whose host directory the users of namespaces can reach.
+/// A cluster with encryption enabled. The host directory is under `/tmp`, so that the Unix users
+/// who run each namespace's commands can access it.
 struct SharedCluster {
     cluster: Cluster,
     dir: TempDir,
@@ -30,8 +31,8 @@ impl SharedCluster {
             cluster.add(&["--host-id", &format!("host-{number}")]);
         }
         cluster.wait_for_voters(size);
-        // Open up the temporary directories, so that the members' files are protected only by the
-        // permissions that the members set themselves.
+        // Make the temporary directories world-readable. Otherwise their permissions would hide
+        // whether the members protect their own files.
         for path in [dir.path(), cluster.dir()] {
             fs::set_permissions(path, Permissions::from_mode(0o755)).unwrap();
         }

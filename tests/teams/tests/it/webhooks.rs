@@ -80,7 +80,8 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     let chat_key = add(&cluster, "chat --format slack --event held", &chat.url);
     add(&cluster, "all --namespace other", &other.url);
 
-    // Recreating `origin` changes its id, which would replace the stateful directory.
+    // The path of `data` is derived from the id of `origin`. Recreating `origin` therefore requires
+    // replacing that directory, which needs approval.
     let (page, origin) = (cluster.dir().join("page"), cluster.dir().join("origin"));
     let origin_path = origin.display();
     let resources = json!({
@@ -113,8 +114,8 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     assert_eq!(held["resources"], json!(["data"]));
     assert_eq!(held["reasons"], json!(["replacement_held"]));
 
-    // The create fails because `page` is a regular file, not a directory. The error contains
-    // `SECRET`.
+    // Provoke an error message that contains `SECRET`. The new file's path includes the secret, and
+    // the create fails because the parent `page` is not a directory.
     let properties = json!({"path": page.join(SECRET), "content": ""});
     write_template(
         &cluster,
@@ -170,9 +171,9 @@ fn notifications_survive_a_failover_while_the_receiver_is_down() {
     let attempts = receiver.requests();
     assert!(attempts[1].received_at - attempts[0].received_at >= Duration::from_secs(2));
 
-    // The leader collects events for `COMMIT_DELAY` before it commits their notifications. Kill the
-    // leader within that time, so that the new leader must replay the events of a stack that no
-    // longer exists.
+    // Create and delete a stack, then kill the leader before it commits the notifications, which it
+    // batches for `COMMIT_DELAY`. The new leader must build the notifications from the events of
+    // the deleted stack.
     let leader = cluster.leader();
     create_stack(&cluster, "brief");
     run(&cluster, "stack delete brief --wait");
@@ -282,8 +283,9 @@ fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
     assert_fails(&team, "webhook remove ci", "admin");
     assert_fails(&team, "webhook list --namespace other", "viewer");
 
-    // A webhook that targets the member's own API must get a 401. If the request were authenticated
-    // as the member's local user, it would find the stack and get a redirect.
+    // Point a webhook at the member's own API. The request must get a 401, and not be authenticated
+    // as the local user who runs the member. An authenticated request would find the stack and get
+    // a redirect.
     create_stack(&cluster, "shop");
     add(
         &cluster,

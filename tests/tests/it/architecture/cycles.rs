@@ -75,8 +75,8 @@ fn check(files: &[(&str, &str)]) -> Vec<String> {
     violations(Path::new("src/lib.rs"), &read_file)
 }
 
-/// Returns whether a cycle is detected in a crate where module `a` imports `b`, and `source` is the
-/// code of `b`.
+/// Builds a test crate in which module `a` imports module `b`, and `b` contains `source`. Returns
+/// whether the check finds an import cycle.
 fn closes_cycle(source: &str) -> bool {
     let root = "mod a; mod b; mod c; pub struct Root;
                 pub use a::{Item, Item as Alias}; pub use self::a::inner::*; pub use c::*;";

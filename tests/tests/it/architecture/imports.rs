@@ -111,7 +111,8 @@ impl Collector<'_> {
         }
     }
 
-    /// Records a reference if `path` passes through the crate root.
+    /// Records `path` as a reference from the current top-level module, if the path reaches the
+    /// crate root through `crate::` or enough `super::` segments.
     fn record(&mut self, path: &[String]) {
         let Some(from) = self.scope.module.first() else {
             return;

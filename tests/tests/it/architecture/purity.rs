@@ -8,7 +8,8 @@ const STATE_MACHINE: &str = "statemachine";
 /// Crates in or under these directories must be deterministic and free of I/O.
 const PURE_DIRECTORIES: [&str; 2] = [STATE_MACHINE, "languages"];
 
-/// Source fragments that indicate I/O, clocks, threads or randomness.
+/// Strings that must not appear in the source of a deterministic crate, because they indicate the
+/// use of I/O, clocks, threads or randomness.
 const EFFECTS: [&str; 14] = [
     "std::time",
     "Instant::now",
@@ -29,8 +30,8 @@ const EFFECTS: [&str; 14] = [
 /// Collections that are forbidden because their iteration order differs between processes.
 const HASH_COLLECTIONS: [&str; 2] = ["HashMap", "HashSet"];
 
-/// A comment that allows a file to use a hash collection, provided that its wrapper type does not
-/// expose iteration.
+/// Comment text that exempts a source file from the ban on `HashMap` and `HashSet`. Meant for
+/// wrapper types that offer no iteration, so that the random order is never visible.
 const LOOKUP_ONLY_MARKER: &str = "lookup only: it has no iteration";
 
 /// Types that are forbidden in the state machine, because replicas must compute identical results

@@ -38,13 +38,16 @@ const HOUSE_WORDS: Limit = Limit {
     unit: "lines",
 };
 
-/// A group needs more than this many words of prose for its rates to be meaningful.
+/// A group of files, such as a crate, needs more than this many words of prose. With fewer words,
+/// rates such as vague words per 1,000 are not meaningful.
 const MIN_SAMPLE_WORDS: usize = 500;
 
-/// The number of offending lines that a failure lists for each group and symptom.
+/// Maximum number of offending lines that the failure message prints for each group of files and
+/// each kind of wording problem.
 const MAX_LISTED_LINES: usize = 40;
 
-/// A threshold for one symptom: fewer than `below` occurrences for every `per` units examined.
+/// The allowed rate for one sign of unclear wording, such as vague words. A group of files must
+/// have fewer than `below` occurrences in every `per` units of text.
 struct Limit {
     symptom: &'static str,
     below: usize,
@@ -82,7 +85,7 @@ impl Vocabulary {
     }
 }
 
-/// The occurrences of a symptom.
+/// Counts one sign of unclear wording, such as vague words, and collects the offending lines.
 #[derive(Default)]
 struct Tally {
     occurrences: usize,
@@ -204,7 +207,8 @@ fn is_markdown(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "md")
 }
 
-/// Returns the name of the group in which a file is measured.
+/// Returns the group whose wording statistics include the file: normally its crate. Markdown files
+/// form one group, and files outside any crate form another.
 fn group_of<'a>(path: &Path, crates: &'a [Crate]) -> &'a str {
     if is_markdown(path) {
         return "Markdown files";
@@ -237,8 +241,8 @@ fn wording_is_standard_technical_english() {
     assert_no_violations(&violations);
 }
 
-/// Measures a file using placeholder word lists, so that the test inputs do not trigger the real
-/// check.
+/// Measures the wording of `lines` as if they were the file `path`. Uses made-up word lists,
+/// because real offending words in these tests would count against this crate.
 fn measure(path: &str, lines: &[&str]) -> Measurements {
     let vocabulary = Vocabulary::parse(
         "[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n[released]\nold_baz_qux\n",

@@ -11,7 +11,8 @@ use serde_json::Value;
 pub(super) struct Crate {
     pub(super) name: String,
     pub(super) directory: PathBuf,
-    /// The root files of the library and the binaries.
+    /// The crate root files of the library and the binaries, such as `src/lib.rs` and
+    /// `src/main.rs`.
     pub(super) roots: Vec<PathBuf>,
     /// Dependencies on other workspace crates, without dev and build dependencies.
     pub(super) dependencies: Vec<String>,

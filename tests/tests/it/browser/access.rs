@@ -15,8 +15,9 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
     let browser = &fixture.browser;
     fixture.declare("stack create shop --namespace blue", BLOCKED);
     fixture.declare("stack create other", HEALTHY);
-    // Send an invalid token, because without one the member would authenticate the browser as the
-    // local user. A session still takes precedence over this header.
+    // Send an invalid token with every request to force a sign-in. Without any token, the member
+    // would authenticate the browser as the local user. After sign-in, the session overrides this
+    // header.
     let invalid_token = json!({ "headers": { "authorization": "Bearer nobody" } });
     browser.devtools("Network.enable", json!({})).await;
     browser
@@ -106,7 +107,8 @@ async fn root_redirects_browsers_to_ui_that_enforces_trusted_types() {
     );
     let markup = "try { document.body.innerHTML = '<b>' } catch (error) { return error.name }";
     assert_eq!(browser.run(markup).await, "TypeError");
-    // Verify that a policy violation reaches the console log, which the other tests rely on.
+    // Check that this Content Security Policy violation appears in the browser console. The other
+    // tests rely on the console to detect such violations.
     assert!(
         browser
             .console_errors()
@@ -167,7 +169,8 @@ async fn session_requires_both_cookie_and_key() {
     };
     let (cookie, key) = (("cookie", &*cookie), ("x-anneal-key", &*key));
     assert_eq!(auth_method(&[cookie, key]).await.as_deref(), Some("token"));
-    // Without a valid session, the member falls back to the identity of the local user.
+    // A session needs both the cookie and the key header. With only one of them, the member
+    // authenticates the request as the local user instead.
     assert_eq!(auth_method(&[cookie]).await.as_deref(), Some("user"));
     assert_eq!(auth_method(&[key]).await.as_deref(), Some("user"));
 }
@@ -195,7 +198,8 @@ async fn cross_origin_requests_are_rejected() {
     assert_eq!(list(&[], json).await.0, 200);
     let evil = [("origin", "http://evil.example:7400")];
     assert_eq!(list(&evil, json).await.0, 403);
-    // Simulate DNS rebinding: a foreign host name, with a header that any page can set.
+    // Simulate DNS rebinding, in which a request reaches the member under a foreign host name. Any
+    // web page can add `x-auth-token`, so that header must not bypass the host check.
     let rebound = [("host", "evil.example:7400"), ("x-auth-token", "signal_x")];
     assert_eq!(list(&rebound, json).await.0, 403);
     let own = format!("http://{endpoint}");

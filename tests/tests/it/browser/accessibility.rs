@@ -12,8 +12,8 @@ const ESCAPE: char = '\u{e00c}';
 /// Upper bound on the number of tab stops on any page.
 const MAX_TAB_STOPS: usize = 60;
 
-/// Every page of the web UI, paired with the text that loads last on it. The number of pages
-/// exceeds the browser's per-host connection limit.
+/// Every page of the web UI, with a text whose appearance shows that the page has finished loading.
+/// The list has more pages than the browser allows connections to one host.
 const PAGES: [(&str, &str); 10] = [
     ("stacks", "failed: net"),
     ("new", "No problems"),

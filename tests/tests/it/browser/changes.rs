@@ -44,7 +44,8 @@ async fn change_is_previewed_approved_and_followed() {
 
     browser.press("Edit…").await;
     browser.fill("template", &site.replace("one", "two")).await;
-    // The parameter keeps its value from the current revision.
+    // Validation passes without entering the parameter again, because its value is taken from the
+    // current revision.
     browser.wait_for_text("No problems").await;
     browser.press("Show plan").await;
     browser.wait_for_texts(".plan dd", &["one → two"]).await;
@@ -144,7 +145,8 @@ resources:
     browser.press("Show plan").await;
     browser.wait_for_text_in(".totals", "3 unchanged").await;
 
-    // Displaying the plan scrolled the tabs under the top bar.
+    // Scroll back to the top. Showing the plan scrolled the page, so the top bar now covers the
+    // tabs.
     browser.run("scrollTo(0, 0)").await;
     browser.press("Revisions").await;
     browser.press("Show diff").await;
@@ -173,8 +175,8 @@ async fn paused_stack_starts_no_actions_until_resumed() {
     browser
         .wait_for_texts(".box.is-in_flight .name", &["slow"])
         .await;
-    // Rolling back the first revision would delete every resource, so the dialog defaults to
-    // pausing.
+    // The cancel dialog must preselect pausing instead of rolling back. This is the stack's first
+    // revision, so a rollback would delete every resource.
     browser.press("Cancel…").await;
     browser
         .wait_for_texts("label:has(:checked)", &["Keep the current state and pause"])

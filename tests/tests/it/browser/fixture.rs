@@ -20,8 +20,8 @@ pub(crate) const GATED: &str = "resources:
     properties: { create: 'echo in progress; until test -e DIR/gate; do sleep 0.1; done' }
   next: { type: OS::Heat::None, depends_on: slow }
 ";
-/// Template in which `port` gets a new id whenever it is created, and the paths of two stateful
-/// directories contain that id.
+/// Template in which recreating `port` forces the replacement of two directories, which needs
+/// approval. `port` gets a new id on every create, and both directory paths contain that id.
 const PORT: &str = r#"resources:
   port:
     type: Anneal::Command
@@ -107,7 +107,8 @@ impl BrowserFixture {
         self.cluster.dir().join(file).exists()
     }
 
-    /// Creates a stack whose drift repair needs approval to replace the directories `data-p1` and
+    /// Creates a stack with two replacements that wait for approval. Deletes the object of `port`
+    /// behind Anneal's back, so that drift repair must replace the directories `data-p1` and
     /// `logs-p1`.
     pub(crate) fn declare_held(&self, name: &str) {
         self.declare(&format!("up {name}"), PORT);

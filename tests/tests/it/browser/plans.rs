@@ -47,11 +47,11 @@ async fn plan_shows_unknown_values_possible_replacements_and_stateful_objects() 
     }
     assert!(!browser.text().await.contains("null"));
 
-    // Applying the plan also approves the replacement that the plan lists as possible, so no action
-    // waits for a separate approval.
+    // The plan warns that a resource may be replaced. Applying the plan approves that replacement
+    // too, so the stack converges without a separate approval.
     browser.press("Apply plan").await;
-    // Expect revision 3, because Anneal adds a revision once the members of the resource group are
-    // known.
+    // The plan creates revision 2. Anneal then adds revision 3 automatically, once it can work out
+    // which resources the resource group contains.
     fixture.wait_for_status(3, "converged").await;
     assert!(fixture.exists("new") && fixture.exists("data-b"));
     assert!(!fixture.exists("old") && !fixture.exists("data-a"));

@@ -92,8 +92,8 @@ async fn drift_found_by_another_client_is_shown_beside_declared_value() {
   other: { type: OS::Heat::None }
   page: { type: Anneal::File, properties: { path: DIR/page, content: one } }";
     fixture.declare("up site --drift report", page);
-    // The member reports all differences in a single string. Use content that contains that
-    // string's separators, to check that the UI still shows the difference correctly.
+    // The API describes drift in a single string, which the UI splits into individual differences.
+    // Put that string's delimiters in the file, to check that they do not confuse the UI.
     let other = "two\", is 3; /mode: 4";
     fixture.write("page", other);
     fixture.cluster.anneal().run(&["stack", "check", "site"]);
@@ -157,8 +157,9 @@ async fn collapsed_node_shows_drift_of_its_resources() {
 async fn collapsed_stack_lists_failed_running_and_waiting_resources() {
     let fixture = BrowserFixture::new(DESKTOP).await;
     let browser = &fixture.browser;
-    // The member returns explanations only for the first 1,000 resources in name order. Here those
-    // are all `disks`, none of which is blocked or failed.
+    // The API explains the state of only the first 1,000 resources by name. The 1,100 healthy
+    // `disks` fill that limit, so the UI must list the failed and waiting resources without those
+    // explanations.
     let fleet = "resources:
   disks: { type: OS::Heat::ResourceGroup, properties: { count: 1100, resource_def: { type: OS::Heat::None } } }
   slow: { type: Anneal::Command, properties: { create: [sleep, '600'] } }

@@ -1,5 +1,6 @@
-//! Tests updating a template while its object has undetected drift that only a replacement can
-//! repair. Periodic drift checks are off, so the update is usually the first to find the drift.
+//! Tests a stack update that discovers drift: an object was changed outside Anneal, and only a
+//! replacement can repair it. Periodic drift checks are off, so that they usually do not find the
+//! drift before the update.
 
 use std::{fs, path::Path};
 
@@ -53,7 +54,8 @@ async fn object_ids(cloud: &CloudProcess) -> Vec<String> {
     objects.into_iter().map(|object| object.id).collect()
 }
 
-/// Submits `stack`, and checks that the replacement of the object is held.
+/// Submits `stack`, and checks that the replacement of `db` waits for approval and that the
+/// original object still exists.
 async fn assert_held(cluster: &Cluster, cloud: &CloudProcess, stack: &Value) {
     let anneal = cluster.anneal();
     write(cluster, stack);

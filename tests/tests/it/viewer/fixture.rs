@@ -119,8 +119,8 @@ outputs:
   nested: {value: [{get_attr: [nested, id]}, {get_attr: [conditional, copy]}]}
 "#;
 
-/// Nested template that interpolates its secrets into scripts, so that each secret is only part of
-/// a sensitive property.
+/// A nested template that embeds its secrets in scripts. Each secret is thus a substring of a
+/// sensitive property, and not the property's whole value.
 const NESTED_TEMPLATE: &str = r#"
 heat_template_version: 2021-04-16
 parameters:
@@ -194,7 +194,8 @@ pub(super) struct Fixture {
     /// The resources of [`STACK`].
     pub(super) resources: Vec<String>,
     pub(super) deleted_stack_id: u64,
-    /// A pending review that would restore the earlier secrets of [`STACK`].
+    /// The id of a review that awaits approval. Applying the review would reset the secrets of
+    /// [`STACK`] to their earlier values.
     pub(super) review_id: String,
 }
 
@@ -277,7 +278,8 @@ impl Fixture {
         self.note_generated("rotated", "value");
         self.run("stack snapshot take vault");
         self.run("stack update vault -f vault.yaml -e new.yaml -p salt=PUBLIC-parameter-2");
-        // A server may echo a secret in any field of the signal that it sends.
+        // Put secrets in the `id` and `reason` of a signal. A real server could echo a secret in
+        // any field, so these fields need redaction too.
         let secret = "PLANTED-new-parameter";
         let reason = format!("{secret} {}", self.attribute("handle", "token"));
         let signal = json!({ "id": secret, "status": "FAILURE", "reason": reason }).to_string();

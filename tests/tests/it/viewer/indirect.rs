@@ -57,8 +57,8 @@ async fn encoded_secrets_and_secret_keys_are_masked() {
         )
     };
     let password = json!({"get_param": "password"});
-    // Earlier releases stored MIME messages without marking them as sensitive. Simulate such a
-    // message that contains the password.
+    // A MIME message that contains the password in base64, but is not marked as sensitive. Earlier
+    // releases stored messages in this form.
     let unmarked =
         "Content-Transfer-Encoding: base64\n\nZWNobyBQTEFOVEVELSLDvCI=\n\n--boundary--\n";
     let resources = json!({
@@ -128,8 +128,9 @@ async fn the_error_of_a_failed_deletion_is_redacted_in_the_stack_reason() {
         json!({"home": {"type": "Anneal::Directory", "properties": properties}})
     };
     create(&fixture, &home("old"), &["--wait"]);
-    // Name a file after the secret. Deleting the directory then fails with an error that quotes the
-    // name, which the provider cannot know to be secret.
+    // Make a provider leak the secret in an error. Create a file whose name is the secret, so that
+    // deleting the directory fails with a message that lists the file. The provider cannot know
+    // that the name is secret.
     std::fs::write(root.path().join("old/PLANTED-\"ü\""), "").expect("a file");
     write_template(&fixture, &home("new"));
     let update = fixture.cli().run(&["up", "app", "-f", "app.json"]);

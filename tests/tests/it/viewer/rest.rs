@@ -68,8 +68,8 @@ struct Api<'a> {
 /// Calls every route as a viewer, and checks that it is allowed or forbidden as listed in
 /// [`ROUTES`].
 pub(super) async fn call_all_as_viewer(fixture: &Fixture, transcript: &mut Transcript) {
-    // Create a standalone software config as a target for `DELETE`. Deleting any other config would
-    // fail regardless of the caller's permissions.
+    // Create a software config that can be deleted on its own. `DELETE` fails for the fixture's
+    // other configs whoever calls it, so they cannot test the permission check.
     let body = json!({ "name": "own", "config": "true" });
     let path = "/v1/default/software_configs";
     assert_eq!(
@@ -89,7 +89,8 @@ pub(super) async fn call_all_as_viewer(fixture: &Fixture, transcript: &mut Trans
         let paths = api.expand(&short).await;
         for method in METHODS {
             let expected = match (allowed.contains(method), forbidden.contains(method)) {
-                // Version discovery responds with "Multiple Choices".
+                // These two paths list the API versions, and return 300 Multiple Choices on
+                // success.
                 (true, _) if ["/", "P"].contains(&&*short) => 300,
                 (true, _) => 200,
                 (_, true) => 403,

@@ -150,8 +150,8 @@ fn asks_for_secrets(request: &Value) -> bool {
     request["show_secrets"] == true || request["stack"]["show_secrets"] == true
 }
 
-/// Returns a request for `method` that has only empty `header` and `stack` fields, which determine
-/// its namespace.
+/// Returns the smallest request for `method` from which the member can determine a namespace. Only
+/// `header` and `stack` are set, to empty messages, if the request type has them.
 fn minimal_request(method: &MethodDescriptor) -> Value {
     let is_message = |name: &&str| {
         let field = method.input().get_field_by_name(name);
@@ -200,7 +200,8 @@ pub(super) async fn call_all_as_viewer(
                 .await;
             continue;
         };
-        // A browser session cannot start another session.
+        // `SignIn` creates a browser session, and is denied to callers that authenticate with such
+        // a session.
         let is_denied = is_browser && method.name() == "SignIn";
         for request in requests.iter().flat_map(|it| with_flags(&method, it)) {
             let expected = match is_denied || asks_for_secrets(&request) {
@@ -270,7 +271,8 @@ pub(super) async fn read_logs_in_pieces(transport: &Transport, transcript: &mut 
         "a cursor skips what was read"
     );
 
-    // A cursor starts with `FILE.OFFSET.`.
+    // A log cursor starts with `FILE.OFFSET.`. Rewrite the offset to read the log in small pieces
+    // that start in the middle of lines.
     let mut parts: Vec<String> = whole.end.split('.').map(str::to_owned).collect();
     let length: usize = parts[1].parse().expect("an offset");
     let mut joined = String::new();
@@ -353,8 +355,8 @@ impl Transport {
     ) -> (Vec<DynamicMessage>, Status) {
         let path = format!("/{}/{}", method.parent_service().full_name(), method.name());
         let mut messages = Vec::new();
-        // Stores a message and returns whether to stop reading. A stream that never ends is read
-        // only until it has caught up.
+        // Stores a message and returns whether to stop reading. `Watch` and `Overview` streams
+        // never end, so stop once they have delivered the current state.
         let mut receive = |message: DynamicMessage| {
             let has_caught_up = match method.name() {
                 "Watch" if request["with_stack"] == true && request["stack"] == STACK => {

@@ -127,7 +127,8 @@ impl Fixture {
 
 fn install_provider(project: &Project) {
     let (program, starts) = (project.path("../provider"), project.path("../starts"));
-    // Other users may be unable to enter the build directory.
+    // Link or copy the provider out of the build directory. Plugins run as other Unix users, who
+    // may have no access to that directory.
     if fs::hard_link(provider(), &program).is_err() {
         fs::copy(provider(), &program).unwrap();
     }

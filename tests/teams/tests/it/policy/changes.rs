@@ -11,7 +11,8 @@ use super::{
 
 const HARMLESS: &str = "resources: {other: {type: 'OS::Heat::None'}}";
 
-/// Starts a member. `file.yaml` declares the file `../page`, and `harmless.yaml` has no effects.
+/// Starts a member and writes the test's templates. `file.yaml` and `patch.yaml` declare the file
+/// `../page`. `harmless.yaml` changes nothing outside Anneal.
 fn served() -> Project {
     let project = Project::new("").served();
     let path = project.path("../page");

@@ -1,5 +1,5 @@
-//! Submits the same stack through each entry point, first under a policy that forbids the stack and
-//! then under a policy that allows the stack.
+//! Tests that namespace policies apply to every API through which a stack can be submitted. Each
+//! stack is submitted under a policy that forbids it, and then under a policy that allows it.
 
 use std::io::{Read, Write};
 use std::net::TcpStream;
@@ -15,9 +15,9 @@ use tokio::runtime::Runtime;
 
 use super::{assert_contains, assert_forbidden, query, run, template, wait_for_output};
 
-/// A test case: `(rule name, forbidding flags, allowing flags, stack source)`. The forbidding flags
-/// are added to the `restricted` policy preset to make the rule reject the source. The allowing
-/// flags make the policy accept the source again.
+/// A test case for one policy rule: `(rule name, forbidding flags, allowing flags, stack source)`.
+/// With the `restricted` preset plus the forbidding flags, the rule must reject the source. With
+/// the allowing flags, the source must be accepted.
 type Case = (&'static str, &'static str, &'static str, &'static str);
 
 const COMMAND: &str = "resources: {a: {type: 'Anneal::Command', properties: {create: 'true'}}}";
@@ -70,7 +70,8 @@ const CONFIGURATIONS: [Case; 8] = [
     ("pool", "--pool red", "--pool blue", DATA),
 ];
 
-/// A member in the pool `blue`, whose own `clouds.yaml` has the cloud `site`.
+/// Test fixture with one member, whose engine is in the pool `blue`. The member's `clouds.yaml`
+/// lists a fake OpenStack under the name `site`.
 struct Site {
     project: Project,
     openstack: FakeOpenStack,
@@ -78,7 +79,8 @@ struct Site {
     runtime: Runtime,
 }
 
-/// Creates a stack from a template, and returns the text of the rejection.
+/// Creates a stack through one API, given a namespace and a template. Returns the error message if
+/// the request is rejected.
 type EntryPoint = fn(&Site, &str, &str) -> Result<(), String>;
 
 const ENTRY_POINTS: [(&str, EntryPoint); 3] =
@@ -137,8 +139,8 @@ impl Site {
             let previewed = self.client.preview(&submission).await.map_err(describe);
             let result = self.client.submit(&submission).await.map_err(describe);
             assert_eq!(previewed.as_ref().err(), result.as_ref().err());
-            // Validation must fail with the same error as the submission. The `max-stacks` limit is
-            // the exception, because validation creates no stack.
+            // `validate` must return the same error as `submit`, except that `validate` ignores the
+            // `max-stacks` limit because it creates no stack.
             let expected = (result.as_ref().err()).filter(|it| !it.contains("max-stacks"));
             assert_eq!(validated.as_ref().err(), expected);
             result.map(drop)
@@ -182,8 +184,8 @@ impl Site {
         Err(response)
     }
 
-    /// Runs `submit` under a policy that forbids the case, and asserts that no provider was called
-    /// and no stack was created. Then relaxes the policy.
+    /// Sets the namespace policy that forbids `case`, runs `submit`, and asserts that no provider
+    /// was called and no stack was created. Then sets the policy that allows `case`.
     fn while_forbidden(&self, namespace: &str, case: Case, submit: impl FnOnce()) {
         let (project, (_, forbidding, allowing, _)) = (&self.project, case);
         let set = format!("namespace set {namespace}");
@@ -221,15 +223,15 @@ fn every_rule_applies_to_templates_from_grpc_heat_and_the_ui() {
             let show = format!("stack show {name} --namespace {namespace}");
             wait_for_output(&site.project, &show, "converged");
         }
-        // Restrict the namespace again to stop its drift checks. Their reads would be counted as
-        // provider calls of the next test case.
+        // Forbid the stacks again, which stops their background drift checks. The next test case
+        // asserts that no provider is called, and would otherwise count those reads.
         let freeze = format!("namespace set {namespace} --preset restricted");
         run(&site.project, &freeze);
     }
 }
 
-/// Unlike the other policy rules, `--pool` and `--user` do not reject a submission. They block the
-/// stack's actions afterwards.
+/// Most policy rules reject a stack when it is submitted. With `--pool` and `--user`, the stack is
+/// accepted, but its actions wait if they cannot run as the rule requires.
 #[test]
 fn pool_and_user_apply_to_templates_from_grpc_heat_and_the_ui() {
     let site = Site::start();

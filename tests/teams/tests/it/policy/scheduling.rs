@@ -1,4 +1,4 @@
-//! Tests for the rules that the dispatcher enforces.
+//! Tests for the namespace policy rules that are enforced when actions are assigned to engines.
 
 use anneal_test_configurations::Project;
 use anneal_test_support::{Launch, MemberProcess};
@@ -49,8 +49,8 @@ fn actions_reads_and_plans_run_only_in_the_pool() {
     let log = project.read("log");
     assert!(log.lines().count() >= 12, "{log}");
     assert!(log.lines().all(|line| line == "blue"), "{log}");
-    // Also apply a Terraform configuration. Its provisioner pins the stack to the host that
-    // computed the plan.
+    // A Terraform configuration must work under this policy too. This case is special because the
+    // configuration has a provisioner, which binds the stack to the host that computed the plan.
     project.apply();
 }
 

@@ -116,8 +116,8 @@ async fn rejects_http_requests(team: &Team) {
     }
 }
 
-/// Template in which the path of the stateful directory `data` contains the id of `port`.
-/// Recreating `port` changes that id, which forces a replacement of the directory.
+/// Template in which recreating `port` forces the replacement of the directory `data`, which needs
+/// approval. `port` gets a new id on every create, and the directory's path contains that id.
 const PORT: &str = r#"heat_template_version: 2021-04-16
 resources:
   port:

@@ -45,8 +45,8 @@ fn approved_plan_survives_failover_and_is_applied_exactly_once() {
         "{applied}"
     );
 
-    // Deleting the stack restores the state for which the first review was planned. Applying that
-    // review a second time must still fail.
+    // A review can be applied only once. After the stack is deleted, the first review's plan would
+    // be valid again, but applying it must still fail.
     team.approve_and_apply(&team.ci.request("--stack web --destroy"));
     team.ann.fails(&apply, "already applied");
     assert!(!team.exists("page"));
@@ -80,7 +80,8 @@ fn stale_expired_and_rejected_plans_are_not_applied() {
     ann.ok("up web.yaml");
     ann.fails(&format!("review apply {stale}"), "is stale");
 
-    // The revision stays the same, but the plan would now also repair an object.
+    // Drift also makes an approved plan stale. Editing the file creates no new revision, but the
+    // plan would now include a repair that nobody reviewed.
     let drifted = ci.request("web.yaml --refresh --drift heal");
     ben.ok(&format!("review approve {drifted} --yes"));
     team.write("page", "by hand");
@@ -123,8 +124,8 @@ async fn second_credential_of_the_planner_cannot_approve() {
             "authorization",
             format!("Bearer {}", user.token).parse().unwrap(),
         );
-        // Claim to be `ben`. The claim must be ignored, because only a member may supply this
-        // header.
+        // Try to impersonate `ben` through the internal identity header. Only cluster members may
+        // set this header, so the server must ignore it.
         metadata.insert_bin(
             "anneal-identity-bin",
             MetadataValue::from_bytes(b"\x0a\x08name:ben"),
@@ -133,7 +134,8 @@ async fn second_credential_of_the_planner_cannot_approve() {
         assert!(error.message().contains("ask another operator"), "{error}");
     }
 
-    // Repeated requests return the original responses.
+    // Approving and applying are idempotent: resending either request with the same id returns the
+    // original response.
     let client = Client::builder(address).unwrap().by("someone else");
     let client = client.token(&team.ben.token).unwrap().build().unwrap();
     let (approval, application) = (RequestId::fresh(), RequestId::fresh());

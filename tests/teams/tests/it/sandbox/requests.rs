@@ -54,8 +54,9 @@ fn openstack_uses_the_secrets_of_the_namespace_instead_of_the_members_credential
     for (name, value) in &of_team.variables {
         shared.set_secret("red", name, value);
     }
-    // All three stacks have the same, empty provider configuration. The first two leave cached
-    // OpenStack sessions, which other namespaces must not reuse.
+    // Check that cached OpenStack sessions are not shared between namespaces. All three stacks have
+    // the same empty provider configuration, but `red` must use its own credentials, and `blue` has
+    // none.
     shared.up("default", "net", network("plain-net")).unwrap();
     shared.up("red", "net", network("red-net")).unwrap();
     let error = shared.up("blue", "net", network("blue-net")).unwrap_err();
@@ -64,8 +65,9 @@ fn openstack_uses_the_secrets_of_the_namespace_instead_of_the_members_credential
     let before = inventory(&of_team);
     assert_contains(&before, "red-net");
 
-    // `plain-net` exists only in the member's cloud, so the constraint must fail for `red`, which
-    // has its own cloud.
+    // Parameter constraints must also use the namespace's credentials. The network `plain-net`
+    // exists only in the member's cloud, so the check passes for `default` and fails for `red`,
+    // which has its own cloud.
     let parameter = json!({
         "type": "string",
         "default": "plain-net",

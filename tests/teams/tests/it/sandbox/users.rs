@@ -107,7 +107,8 @@ fn teams_cannot_read_each_others_files_and_credentials() {
     }
     assert_eq!(of_red("token"), "red-credential\n");
 
-    // Previews run `read` commands too.
+    // Previews also run `read` commands, and must run them with the namespace's Unix user and
+    // secrets.
     for preview in [
         &["plan", "app.yaml", "--stack", "copy", "--adopt"][..],
         &["plan", "app.yaml", "--refresh"],

@@ -16,7 +16,8 @@ pub(super) struct FakeIssuer(Arc<Mutex<State>>);
 #[derive(Default)]
 pub(super) struct State {
     pub(super) url: String,
-    /// Id and seed of the only published key.
+    /// Selects the issuer's only signing key. The number serves both as the key id and as the seed
+    /// from which the key is generated.
     pub(super) key: u8,
     pub(super) is_down: bool,
     /// Lifetime of new tokens, in seconds.
@@ -55,7 +56,8 @@ impl FakeIssuer {
         self.0.lock().unwrap()
     }
 
-    /// Returns a token for an operator of `web`, with `changes` applied. Null removes a claim.
+    /// Returns a signed token whose default claims grant the operator role in the namespace `web`.
+    /// `changes` overrides claims, and a null value removes a claim.
     pub(super) fn token(&self, changes: Value) -> String {
         self.state().sign("EdDSA", &changes)
     }

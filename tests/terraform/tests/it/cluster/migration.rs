@@ -93,7 +93,8 @@ fn terraform_state_round_trips_through_import_and_export() {
     ] {
         assert!(!output.contains(SECRET), "{output}");
     }
-    // Without the resource's `.tf` source, the import writes `depends_on` instead of a reference.
+    // The import takes references from the `.tf` source, which is not available for this resource.
+    // The generated template therefore expresses the dependency with `depends_on`.
     assert!(
         template.contains("depends_on:\n      - first"),
         "{template}"
@@ -179,7 +180,8 @@ fn import_is_rejected_if_an_object_is_missing() {
     assert!(result.err.contains("import aborted"), "{}", result.err);
     assert_eq!(anneal.run(&["stack", "show", "moved"]).code, 1);
     assert!(!fixture.in_dir("moved.yaml").exists());
-    // The only new journal entries are reads of the missing object.
+    // The aborted import must not have changed the cloud. Reads that found no object are left out
+    // of the count.
     assert_eq!(
         fixture.count(|did| !matches!(did, CallEffect::Missing)),
         before

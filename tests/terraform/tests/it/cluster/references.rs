@@ -67,8 +67,8 @@ output "traced" {{ value = local.roles }}
         assert!(compact.contains(expected), "{expected} in {template}");
     }
 
-    // The table's `place` equals the role's id but does not reference it, so replacing the role
-    // must not replace the table.
+    // Replace the role. The table's `place` is a literal that merely equals the role's id. The
+    // import must not have turned it into a reference, so the table must not be replaced.
     let changed = template.replace("name: orders", "name: orders\n      place: elsewhere");
     fs::write(fixture.in_dir("moved.yaml"), changed).unwrap();
     anneal.ok(&["up", "moved.yaml"]);

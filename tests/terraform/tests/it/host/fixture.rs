@@ -58,7 +58,8 @@ impl PluginFixture {
         let companion = Companion {
             program: PROVIDER.into(),
         };
-        // Deliberately longer than the limit for Unix socket paths.
+        // Use a directory whose path exceeds the length limit for Unix socket paths, to test that
+        // plugins still work there.
         let dir: Arc<Path> = self.path(&"host".repeat(40)).into();
         Host::new(companion, dir, seals).with_timeouts(PluginTimeouts {
             start: TEST_TIMEOUT,
@@ -161,8 +162,9 @@ impl PluginFixture {
     }
 }
 
-/// Kills a process and waits until it has released its locks and sockets. A dying process loses its
-/// command line first, and closes its files only when its last thread exits.
+/// Kills a process and waits until all its threads have exited, which is when its locks and sockets
+/// are released. Waiting for its command line to vanish from `/proc` is not enough, because that
+/// happens earlier.
 pub(crate) fn kill(pid: i32) {
     kill_process(Pid::from_raw(pid).unwrap(), Signal::KILL).unwrap();
     let exited = poll(TEST_TIMEOUT, || {

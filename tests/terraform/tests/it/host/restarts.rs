@@ -13,7 +13,8 @@ use super::fixture::{PluginFixture, SchemaCodec};
 
 const NEVER: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Returns whether refreshing a missing object succeeds.
+/// Returns whether the provider can serve a read without errors. Reads a nonexistent object, so
+/// that no setup is needed.
 async fn can_read(client: &Client) -> bool {
     let types = SchemaCodec::fetch(client).await;
     let request = ReadResourceRequest {

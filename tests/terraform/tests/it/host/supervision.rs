@@ -252,7 +252,8 @@ async fn next_supervisor_removes_files_of_killed_supervisor() {
     let killed = fixture.host().connect(&provider, "one").await.unwrap();
     kill(fixture.supervisors()[0]);
     drop(killed);
-    // Use a different configuration, so that the new supervisor gets its own directory.
+    // Start a second plugin supervisor. A different provider configuration gives it a directory of
+    // its own, so it must clean up the killed supervisor's directory instead of reusing it.
     drop(fixture.host().connect(&provider, "two").await.unwrap());
     fixture.finish().await;
 }

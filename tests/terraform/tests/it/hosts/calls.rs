@@ -16,7 +16,8 @@ fn lost_create_is_resumed_on_original_host() {
     let lost = fixture.start_blocked_create(&wait);
     fixture.cluster.members[lost].kill();
 
-    // The two remaining hosts could query the cloud, but must wait for the original host.
+    // Only the host that started the create can determine its outcome. The resource must wait for
+    // that host, even though the other two hosts can reach the cloud.
     let forget = format!("anneal engine forget {}", host(lost));
     fixture.wait_for_output(SLOW, &["create", &host(lost), &forget]);
     fs::remove_file(&wait).expect("failed to remove the wait file");
@@ -103,8 +104,8 @@ fn call_records_are_removed_once_results_are_committed() {
     let anneal = fixture.anneal();
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
     fixture.wait_for_output(&["stack", "explain", "stack"], &["it was done"]);
-    // Abandon the stack so that the failed call is never retried. Only the cleanup of leftover call
-    // records can then remove its record.
+    // The failed provider call has left a record file, which a retry would remove. Abandon the
+    // stack to prevent retries, so that the test exercises the cleanup of leftover records.
     anneal.ok(&["stack", "abandon", "stack"]);
     fixture.cluster.members[0].kill();
     fixture.cluster.members[0].restart();
@@ -151,9 +152,9 @@ fn lost_create_is_attributed_to_its_original_region() {
     anneal.ok(&[&update[..], &file].concat());
     fs::remove_file(&wait).expect("failed to remove the wait file");
     fixture.wait_for_convergence("stack");
-    // The probe of the interrupted create races with the update. If the probe started after the
-    // update, the object has already moved to the new region. Otherwise the probe used the old
-    // region, and only the next refresh detects the change.
+    // After the restart, Anneal probes the interrupted create, which races with the change of
+    // region. If the probe saw the new region, the object has already been replaced. Otherwise, a
+    // refresh and an approval are needed to replace it.
     if fixture.created().len() == 1 {
         approve_move_to_new_region(&fixture);
     }

@@ -115,7 +115,8 @@ impl MultiHostFixture {
         self.position(member)
     }
 
-    /// Waits until a plugin supervisor on any host has recorded a call.
+    /// Waits until a Terraform provider call has started on any host, as shown by a record file in
+    /// `terraform/calls`.
     pub(crate) fn wait_for_call_record(&self) {
         eventually("a call is recorded", TEST_TIMEOUT, || {
             let members = 0..self.cluster.members.len();

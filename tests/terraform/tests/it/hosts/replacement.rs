@@ -6,8 +6,9 @@ use anneal_tests::{TEST_TIMEOUT, eventually};
 
 use super::fixture::MultiHostFixture;
 
-/// Declares `net` and its dependents. Changing `place` forces a replacement, but changing `refs`
-/// does not. The name of `net` never changes.
+/// Declares `net` and four dependents. Changing `place` replaces `net`, and in turn `sub` and
+/// `box`, whose own `place` holds the id of a replaced object. `log` is updated in place, because
+/// `refs` is mutable. `data` uses only the name of `net`, which never changes.
 fn declare(fixture: &MultiHostFixture, place: &str, box_options: &str) {
     let things = format!(
         "  net: {{ type: rehearsal_thing, properties: {{ name: net, place: {place} }} }}
@@ -92,8 +93,8 @@ fn unchanged_attribute_does_not_replace_dependents_during_replacement() {
 #[test]
 fn protected_dependent_blocks_deletion_of_dependencies() {
     let fixture = MultiHostFixture::new(1, &[]);
-    // Add `protect` in the same change as the replacement. The change is accepted, because the
-    // check at submission considers only protection that was already in effect.
+    // Protect the dependent `box` in the same change that requires replacing it. Submission checks
+    // only existing protection, so the change is accepted, and the deletion must be blocked later.
     prepare_replacement(&fixture, "");
     declare(&fixture, "there", "protect: true,");
     assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);

@@ -14,8 +14,9 @@ const INCONSISTENT: &str = "inconsistent result after apply for rehearsal_thing:
 const UPDATE: &[&str] = &["stack", "update", "stack", "-f", "stack.yaml"];
 
 impl MultiHostFixture {
-    /// Declares one object, whose `fault` is active while the file `fault` exists. The provider cannot
-    /// read `comment` back from the cloud.
+    /// Declares a stack with one object. The provider injects `fault` into its operations once
+    /// `enable_fault` has created the marker file. If `properties` sets `comment`, note that a
+    /// refresh cannot read that value back from the cloud.
     fn declare_faulty(&self, fault: &str, properties: &str) {
         let file = self.path("fault");
         let file = file.display();

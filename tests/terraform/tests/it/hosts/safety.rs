@@ -32,8 +32,8 @@ fn assert_object_survived(fixture: &MultiHostFixture) {
     assert_eq!((fixture.created().len(), fixture.deleted().len()), (1, 0));
 }
 
-/// Checks that an update has no effect while the provider is in mode `fault`, and succeeds once the
-/// provider recovers.
+/// Enables the provider fault `fault`, and checks that an update fails with `message` and leaves
+/// the object unchanged. Then disables the fault and checks that the update succeeds.
 fn update_fails_without_effect(fault: &str, message: &str) {
     let (fixture, mode) = fixture_with_mode(&[("REHEARSAL_LEGACY", "1")]);
     declare(&fixture, 1);
@@ -65,7 +65,8 @@ fn null_upgraded_state_does_not_mean_that_the_object_is_gone() {
     update_fails_without_effect("null_upgrade", "cannot upgrade the stored state");
 }
 
-/// Starts to adopt an abandoned object into the stack `other`, and waits until the import is rejected.
+/// Creates an object and abandons its stack. Then makes the provider reject imports with
+/// `ExpiredToken`, tries to adopt the object into the stack `other`, and waits for that error.
 fn adopt_with_rejected_credentials(
     variables: &[(&str, &str)],
 ) -> (MultiHostFixture, NamedTempFile) {
@@ -99,7 +100,8 @@ fn object_with_the_same_name_in_another_account_is_not_updated_or_deleted() {
     let (fixture, mode) = fixture_with_mode(&[]);
     let anneal = fixture.anneal();
     fs::write(&mode, "account=111").unwrap();
-    // This provider reports the ARN only on refresh, so run an update to get it stored.
+    // Anneal learns the object's account from its ARN, which the test provider returns only on
+    // refresh. Follow the create with an update, so that the ARN gets stored.
     for value in [1, 2] {
         declare(&fixture, value);
         anneal.ok(UP);

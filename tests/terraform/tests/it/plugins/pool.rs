@@ -10,7 +10,8 @@ use anneal_test_support::{TEST_TIMEOUT, eventually};
 use super::*;
 use crate::host::kill;
 
-/// Runs a plan that creates an object in `region`, and returns the id of the process that served it.
+/// Plans the creation of an object in `region`, and returns the PID of the plugin process that
+/// handled the request.
 fn plan(pool: &PluginPool, workspace: &Workspace, region: &str) -> u32 {
     let plugins = pool.plugins(
         &requirements(""),
