@@ -58,14 +58,16 @@ impl Param {
         Self::new(name, Type::Dynamic)
     }
 
-    /// Passes a null to the body instead of failing.
+    /// Lets the function's implementation receive null for this parameter. By default, a null
+    /// argument is an error.
     #[must_use]
     pub fn allow_null(mut self) -> Self {
         self.allow_null = true;
         self
     }
 
-    /// Passes an unknown value to the body instead of returning an unknown result.
+    /// Calls the function's implementation even if this argument is unknown. By default, the
+    /// implementation is skipped and the result is unknown.
     #[must_use]
     pub fn allow_unknown(mut self) -> Self {
         self.allow_unknown = true;
@@ -280,7 +282,8 @@ impl Function {
     }
 }
 
-/// Converts an argument, and moves its marks to `marks` unless the body handles them.
+/// Converts `arg` to the parameter's type. Unless the parameter accepts marked values, also strips
+/// marks such as sensitivity and adds them to `marks`, to be applied to the function's result.
 fn prepare(arg: &Value, param: &Param, marks: &mut Marks) -> Result<Value> {
     let mut arg = match param.ty.is_dynamic() || *arg.ty() == param.ty {
         true => arg.clone(),

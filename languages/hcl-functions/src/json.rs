@@ -35,7 +35,8 @@ fn encode(call: &Call<'_>) -> Result<Value> {
     Ok(call.unknown().refine(|known| known.prefix = prefix.into()))
 }
 
-/// Predicts the type from the known prefix of an unknown document.
+/// Predicts the return type of `jsondecode` for an unknown string whose first characters are known.
+/// For example, a leading `"` means that the result is a string.
 fn decoded_type(args: &[Value]) -> Result<Type> {
     let prefix = args[0]
         .refinement()

@@ -111,7 +111,8 @@ fn power(base: f64, exponent: f64) -> f64 {
 /// Computes `e^x` by Shibata's method, which matches OpenTofu on x86-64 to the last bit. After
 /// range reduction to `r`, a Taylor series yields `e^(r/16)`, which is then squared four times.
 fn exp(x: f64) -> f64 {
-    /// The natural logarithm of two, split so that multiples of the first part are exact.
+    /// `ln(2)` as the sum of a high and a low part, for extra precision. The high part has few
+    /// enough significant bits that multiplying by `twos` causes no rounding.
     const LN_2: [f64; 2] = [0.693_147_180_559_663, 2.823_529_056_303_157_7e-13];
     let twos = (x * std::f64::consts::LOG2_E).round_ties_even();
     let reduced = LN_2

@@ -1,4 +1,5 @@
-//! Builds results within the size limits, and charges them to the budget.
+//! Helpers with which functions enforce size limits on their results, and charge their work and
+//! memory to the evaluation budget.
 
 use anneal_definition::budget;
 use anneal_hcl_value::{Type, Value};

@@ -115,7 +115,8 @@ fn titlecase(c: char) -> char {
         '\u{1c7}'..='\u{1c9}' => '\u{1c8}',
         '\u{1ca}'..='\u{1cc}' => '\u{1cb}',
         '\u{1f1}'..='\u{1f3}' => '\u{1f2}',
-        // Georgian has capitals, but does not use them at the start of a word.
+        // Leave Georgian letters unchanged. They have uppercase forms, but Georgian does not
+        // capitalize the first letter of a word.
         '\u{10d0}'..='\u{10ff}' => c,
         _ => uppercase(c),
     }

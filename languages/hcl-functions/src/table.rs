@@ -5,7 +5,8 @@ use std::sync::LazyLock;
 
 use crate::function::Function;
 
-/// The built-in functions that evaluate expressions or templates, which the evaluator implements.
+/// The built-in functions that the expression evaluator implements instead of this crate, because
+/// they must evaluate expressions or templates themselves.
 pub const EVALUATOR_FUNCTIONS: [&str; 4] = ["can", "templatefile", "templatestring", "try"];
 
 const MODULES: &[fn() -> Vec<Function>] = &[

@@ -13,11 +13,13 @@ const EPOCH_DAY: i64 = 719_528;
 /// The forms of timestamps that different functions accept.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Syntax {
-    /// RFC 3339 without leap seconds and lowercase letters.
+    /// RFC 3339, except that leap seconds and a lowercase `t` or `z` are rejected.
     Strict,
-    /// Also allows a single-digit hour, a decimal comma, and offsets of up to 24:60.
+    /// RFC 3339, but also allows a single-digit hour, a comma before fractional seconds, and UTC
+    /// offsets of up to 24:60.
     Lenient,
-    /// Also allows single digits in all fields but the year, and omitting the time or the offset.
+    /// The timestamp syntax of YAML. Like `Lenient`, but every field except the year may be a
+    /// single digit, and the time or the UTC offset may be omitted.
     Yaml,
 }
 
@@ -157,7 +159,8 @@ impl Timestamp {
             seconds.div_euclid(SECONDS_PER_DAY),
             seconds.rem_euclid(SECONDS_PER_DAY),
         );
-        // The estimate from the mean length of a year is off by at most one.
+        // Estimate the year from the average year length. The estimate is off by at most one, so
+        // start a year later and step back.
         let mut year = ((days + EPOCH_DAY) * 400).div_euclid(DAYS_PER_CYCLE) + 1;
         while year_start(year) > days {
             year -= 1;

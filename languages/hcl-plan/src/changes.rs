@@ -42,11 +42,13 @@ pub struct Plan {
     /// The blocks that can be planned only after this plan is applied. They have no changes and no
     /// instance keys, and the root outputs that depend on them are missing from `outputs`.
     pub deferred: BTreeMap<ConfigResource, DeferralReason>,
-    /// The evaluated body of each planned instance of any mode, before `ignore_changes`.
+    /// The evaluated arguments and nested blocks of each planned `resource`, `data` and `ephemeral`
+    /// instance, before `ignore_changes` is applied.
     pub configs: BTreeMap<InstanceAddress, Value>,
     /// The evaluated configuration of each provider instance that is not deferred.
     pub provider_configs: BTreeMap<ProviderInstance, Value>,
-    /// The arguments of each provider block whose values come from a plugin's data source.
+    /// For each `provider` block, the names of the arguments whose values come from a data source.
+    /// Data sources of the built-in provider do not count.
     pub provider_data_arguments: BTreeMap<ProviderConfigAddress, BTreeSet<Name>>,
     /// The blocks that have `create_before_destroy`, or inherit the setting from a dependent.
     pub create_before_destroy: BTreeSet<ConfigResource>,
@@ -132,9 +134,11 @@ pub struct ResourceChange {
     pub schema: Arc<Schema>,
     pub action: Action,
     pub reason: Option<ActionReason>,
-    /// Null for a creation or a deferred read.
+    /// The object's attributes before the change. Null if the object will be created, or is a data
+    /// source that will be read during the apply.
     pub before: Value,
-    /// Null for a deletion. May contain unknown values.
+    /// The object's planned attributes after the change, which may contain unknown values. Null if
+    /// the object will be deleted.
     pub after: Value,
     /// The changed attributes that force a replacement.
     pub replace_paths: Vec<Path>,
@@ -227,7 +231,8 @@ impl ActionReason {
 #[derive(Clone, Debug)]
 pub struct OutputChange {
     pub action: Action,
-    /// Marked as a whole if the output was sensitive.
+    /// The output's value before the change. If the output was sensitive, the whole value is marked
+    /// sensitive.
     pub before: Value,
     /// Marked as a whole if the output is sensitive.
     pub after: Value,

@@ -12,11 +12,14 @@ use crate::state::StateObject;
 pub enum DeferralReason {
     /// Holds the name of the block's unknown argument: `count`, `for_each` or `enabled`.
     UnknownInstances(&'static str),
-    /// Holds the address of the module whose instances are unknown.
+    /// The block is in a module whose `count`, `for_each` or `enabled` is not known yet. Holds the
+    /// address of that module.
     UnknownModule(String),
-    /// Holds the address of the provider configuration that has unknown values.
+    /// The block's provider configuration has values that are not known yet. Holds the address of
+    /// that configuration.
     UnknownProvider(String),
-    /// An argument is unknown, and cannot be evaluated during the apply.
+    /// An argument is not known yet, and its expression cannot be left for the apply. An example is
+    /// a call of `file` with an unknown path.
     UnknownValue,
     /// The block depends on this deferred block.
     Dependency(ConfigResource),
@@ -40,14 +43,16 @@ impl fmt::Display for DeferralReason {
     }
 }
 
-/// The instances that the targets of a plan select. The default selects all instances.
+/// Describes which resource instances a plan includes when `-target` is used. The default includes
+/// all instances.
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
     pub(crate) targets: Vec<Target>,
     /// The blocks that are planned in full although they are not targeted: the dependencies of a
     /// target or, in a destroy plan, its dependents.
     pub(crate) related: BTreeSet<ConfigResource>,
-    /// The stored addresses of the objects whose move is deferred.
+    /// The old addresses of objects that would move to a deferred block. These objects stay at
+    /// their old addresses, and are left out of this plan.
     pub(crate) unmoved: BTreeSet<InstanceAddress>,
 }
 

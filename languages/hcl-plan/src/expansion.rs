@@ -10,12 +10,13 @@ use anneal_hcl_value::{Type, Value, convert};
 /// Maximum number of resource and module instances in a plan, which bounds its memory.
 pub(crate) const MAX_INSTANCES: usize = 1_000_000;
 
-/// An instance of a repeated block. The default stands for a single instance, or for any instance
-/// during validation.
+/// The key and `each.value` of an instance of a block with `count` or `for_each`. `Item::default()`
+/// is used for a block without either argument, and as a placeholder for all instances during
+/// validation.
 #[derive(Clone, Default)]
 pub(crate) struct Item {
     pub(crate) key: InstanceKey,
-    /// `each.value`.
+    /// The value of `each.value` for this instance, if the block has `for_each`.
     pub(crate) value: Option<Value>,
 }
 

@@ -12,13 +12,16 @@ use anneal_hcl_config::address::{
 };
 use anneal_hcl_value::Value;
 
-/// The module interiors that a plan skips. They are not evaluated, and their objects are absent
-/// from the prior state. The caller must verify afterwards that all of them are unchanged, or else
-/// discard the plan.
+/// The module instances whose interiors, as defined in the module documentation, an incremental
+/// plan skips.
+///
+/// The skipped blocks are not evaluated, and their objects are absent from the prior state. After
+/// planning, the caller must verify that all skipped interiors are unchanged, or else discard the
+/// plan.
 #[derive(Clone, Debug, Default)]
 pub struct Omitted {
     pub modules: BTreeSet<ModuleInstance>,
-    /// The blocks that have omitted objects.
+    /// The resource blocks for which the plan skips at least one existing object.
     pub blocks: BTreeSet<ConfigResource>,
     /// Number of omitted objects.
     pub instances: usize,
@@ -30,16 +33,20 @@ pub struct Omitted {
 pub struct Interior {
     /// The resource blocks, with their providers.
     pub blocks: BTreeMap<ResourceAddress, ProviderConfigAddress>,
-    /// The values that the interior reads in each module instance, including omitted instances.
+    /// For each instance of the module, the outside values that this part of the module reads, such
+    /// as variables. Also covers the instances that the plan skipped.
     pub inputs: Vec<(ModuleInstance, Vec<Input>)>,
-    /// The module instances in which a provider had to plan an interior resource.
+    /// The module instances in which a resource of `blocks` was not known to be unchanged, so that
+    /// its provider had to be called to plan the resource.
     pub unsettled: BTreeSet<ModuleInstance>,
 }
 
-/// A value outside an interior that the interior reads.
+/// A value that an `Interior` reads from outside, such as a module variable. An incremental plan
+/// may skip the interior only if all such values are unchanged.
 #[derive(Clone, Debug)]
 pub struct Input {
-    /// The interior's own module instance or, for an output, a child of that instance.
+    /// The module instance that declares the value. For an output, this is a child of the instance
+    /// that reads the value. Otherwise, this is the reading instance itself.
     pub module: ModuleInstance,
     pub name: InputName,
     pub value: Value,

@@ -9,23 +9,27 @@ use anneal_hcl_value::{Name, Value};
 
 use crate::providers::ProviderInstance;
 
-/// A request to evaluate part of a configuration after its plan.
+/// A request to evaluate, during the apply, a value that could not be stored with the plan, such as
+/// a write-only argument.
 pub struct LateRequest {
     pub target: LateTarget,
-    /// The value of each managed instance. Unknown if the instance has no object yet.
+    /// The current attributes of each managed resource instance. The value is unknown if the
+    /// instance has not been created yet.
     pub objects: BTreeMap<InstanceAddress, Value>,
     /// The root variables whose values were given to the plan, but are no longer available.
     pub lost_variables: BTreeSet<Name>,
 }
 
-/// The part of a configuration to evaluate.
+/// Selects the value to evaluate during the apply, just before a provider call needs the value.
 pub enum LateTarget {
-    /// An object with the named arguments and blocks of a provider configuration.
+    /// Evaluates the listed arguments and nested blocks of a provider configuration, and returns
+    /// them as an object.
     Provider(ProviderInstance, Vec<Name>),
-    /// An object with the named arguments and blocks of a resource instance.
+    /// Evaluates the listed arguments and nested blocks of a resource instance, and returns them as
+    /// an object.
     Arguments(InstanceAddress, Vec<Name>),
-    /// All instances of an ephemeral resource. With the type name `var` or `output`, a variable or
-    /// an output of the module instance.
+    /// Evaluates an ephemeral resource, with all its instances. If the address has the pseudo
+    /// resource type `var` or `output`, evaluates the variable or output of that name instead.
     Value(InstanceAddress),
 }
 
@@ -43,7 +47,8 @@ impl LateTarget {
 pub enum LateError {
     /// The configuration does not contain the target.
     Undeclared,
-    /// The target depends on this member of [`LateRequest::lost_variables`].
+    /// The requested value needs this root variable, whose value is no longer available. See
+    /// [`LateRequest::lost_variables`].
     LostVariable(Name),
     Failed(Diagnostics),
 }

@@ -20,7 +20,8 @@ type Declaration = (ModulePath, Option<ResourceAddress>);
 /// The `moved` and `removed` blocks of all modules, with the module that contains each block.
 pub(crate) struct Refactorings<'a> {
     config: &'a Config,
-    /// Blocks of inner modules come first.
+    /// Each `moved` block with the path of its module. The blocks of child modules come before
+    /// those of their parents.
     moved: Vec<(&'a ModulePath, &'a Moved)>,
     /// The blocks that appear as `from` or `to` in a `moved` block. They get no implicit move when
     /// `count` is added or removed.
@@ -35,7 +36,8 @@ pub(crate) struct MovedObject {
 }
 
 impl<'a> Refactorings<'a> {
-    /// Collects the blocks, and reports those that contradict each other or the configuration.
+    /// Collects the `moved` and `removed` blocks of all modules. Reports blocks that conflict with
+    /// each other or with the rest of the configuration.
     pub(crate) fn new(config: &'a Config, report: &Report) -> Self {
         let mut all = Self {
             config,
@@ -189,7 +191,8 @@ fn declaration(base: &ModulePath, target: &Target) -> Declaration {
     (module.path(), target.resource().cloned())
 }
 
-/// Returns the key of the last part of an endpoint.
+/// Returns the instance key at the end of the `from` or `to` address of a `moved` block, such as
+/// `0` in `aws_vpc.a[0]`.
 fn last_key(target: &Target) -> &InstanceKey {
     match target {
         Target::Module(module) => module
@@ -201,7 +204,8 @@ fn last_key(target: &Target) -> &InstanceKey {
     }
 }
 
-/// Returns whether a block moves all instances and keeps their keys.
+/// Returns whether neither address of a `moved` block ends in an instance key. Such a block moves
+/// all instances, and each instance keeps its key.
 fn moves_all_instances(moved: &Moved) -> bool {
     last_key(&moved.from).is_none() && last_key(&moved.to).is_none()
 }
@@ -253,7 +257,8 @@ fn source_exists(moved: &Moved, base: &ModuleInstance, plan: &Plan) -> bool {
     keys.is_some_and(|keys| moves_all_instances(moved) || keys.binary_search(key).is_ok())
 }
 
-/// Checks that the `moved` blocks of a module form chains without forks or cycles.
+/// Checks the `moved` blocks of a module. Reports an address that moves to two destinations, two
+/// addresses that move to the same destination, and cycles.
 fn check_moves(blocks: &[Moved]) -> Vec<Diagnostic> {
     let mut errors = Vec::new();
     let mut successors = BTreeMap::new();

@@ -12,7 +12,8 @@ use anneal_hcl_value::schema::Schema;
 use crate::interior::Omitted;
 use crate::providers::{ProviderInstance, Providers};
 
-/// A configuration and the effects that its evaluation may use.
+/// A Terraform configuration and the environment needed to evaluate it: providers, file access, the
+/// workspace and the working directory.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     pub config: &'a Config,
@@ -40,8 +41,9 @@ pub struct Options {
     /// Defers the blocks whose instances or providers are unknown until other changes are applied.
     /// See [`Plan::deferred`](crate::Plan::deferred).
     pub allow_deferral: bool,
-    /// Reports which stored objects are known to be up to date. If such an object's configuration
-    /// is unchanged, the plan makes no provider call. Its deletion is planned without a refresh.
+    /// Lets the plan skip provider calls for objects whose stored state is known to be up to date.
+    /// Such an object needs no call at all if its configuration is unchanged, and no refresh before
+    /// its deletion is planned.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
     /// Enables incremental planning. The plan skips these parts of module instances, and fills in
     /// [`Plan::interiors`](crate::Plan::interiors). Not valid with `targets`, `replace` or
@@ -61,9 +63,11 @@ pub trait AppliedConfigs: Send + Sync {
         provider_config: &Value,
     ) -> bool;
 
-    /// Returns whether a [current](Self::is_current) object was applied with this configuration.
+    /// Returns whether the instance's configuration is the same as at its last apply. Applies only
+    /// to objects whose stored state is [up to date](Self::is_current).
     ///
-    /// The planner itself accounts for taints, forced replacements and changes of sensitivity.
+    /// Implementations need not check for taints, forced replacements or changes of sensitivity.
+    /// The planner handles those.
     fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool;
 }
 
@@ -79,6 +83,7 @@ pub struct ConfiguredInstance<'a> {
     /// The address in the prior state.
     pub address: &'a InstanceAddress,
     pub schema: &'a Schema,
-    /// The wholly known body with its marks, before `ignore_changes`.
+    /// The instance's evaluated arguments and nested blocks, before `ignore_changes` is applied.
+    /// Contains no unknown values, and keeps marks such as sensitivity.
     pub config: &'a Value,
 }

@@ -184,7 +184,7 @@ pub struct RefreshRequest {
 pub struct PlanRequest {
     pub provider: Arc<ProviderInstance>,
     pub address: InstanceAddress,
-    /// The value is null for a creation.
+    /// The object's state before the change. Its value is null if the object is to be created.
     pub prior: ProviderObject,
     /// The configuration after `ignore_changes`, or null for a deletion. If the provider does not
     /// plan deletions, the implementation returns a null value without calling the provider.

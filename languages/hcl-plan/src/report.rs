@@ -11,7 +11,8 @@ use anneal_hcl_value::{Error, Value};
 const MAX_DIAGNOSTICS: usize = 100;
 /// Maximum number of instances for which the same error is reported.
 const MAX_REPEATS: usize = 5;
-/// Shorter secrets are not masked in messages, because they would match ordinary words.
+/// Minimum length of a secret to mask in provider messages. Masking a shorter string would also
+/// hide parts of ordinary words.
 const MIN_MASKED_BYTES: usize = 3;
 /// Temporary placeholder for a masked secret. The placeholder is shorter than any masked secret, so
 /// masking further secrets cannot alter it.
@@ -24,7 +25,8 @@ type Identity = (Severity, Option<(String, usize)>, String);
 #[derive(Default)]
 pub(crate) struct Report {
     diagnostics: RefCell<Diagnostics>,
-    /// The positions in `diagnostics` of the entries with each identity.
+    /// Groups the indexes into `diagnostics` by `Identity`, to detect repeats of the same error or
+    /// warning.
     positions: RefCell<BTreeMap<Identity, Vec<usize>>>,
     errors: Cell<usize>,
     listed_errors: Cell<usize>,

@@ -1,4 +1,4 @@
-//! The entry points.
+//! The crate's entry points, such as `validate`, `plan` and `evaluate_late`.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ use crate::scope::{InstanceScope, Site, Values};
 use crate::state::State;
 use crate::walk::{Mode, Walk};
 
-/// Checks a configuration for any values of its variables, without configuring a provider.
+/// Validates a configuration with all input variables treated as unknown. No provider is
+/// configured.
 pub fn validate(context: Context<'_>) -> Diagnostics {
     let report = Report::default();
     Refactorings::new(context.config, &report);

@@ -17,7 +17,7 @@ use crate::provider_function::call_provider_function;
 #[derive(Clone, Copy)]
 pub(crate) struct Site {
     pub(crate) module: ModuleId,
-    /// A position in the module's entry of [`Values::instances`].
+    /// Selects an instance of `module`: an index into that module's list in [`Values::instances`].
     pub(crate) instance: usize,
 }
 
@@ -33,7 +33,8 @@ pub(crate) struct ExpandedModule {
     /// The calling instance. The root module is its own parent.
     pub(crate) parent: Site,
     pub(crate) item: Item,
-    /// Whether an incremental plan skips this instance's interior. See the `interior` module.
+    /// Whether an incremental plan skips the resources, locals and outputs of this module instance
+    /// that nothing else depends on. See the `interior` module.
     pub(crate) is_omitted: bool,
 }
 
@@ -44,8 +45,9 @@ pub(crate) struct Values {
     /// `calls[module][parent_instance]` is the range of `instances[module]` that the module call
     /// creates, or `None` if the instance keys are unknown.
     pub(crate) calls: Vec<Vec<Option<Range<usize>>>>,
-    /// The value of each node in each instance of its module. The value of a whole module call is
-    /// indexed by the calling instance.
+    /// `nodes[node][instance]` is the value of a graph node, such as a local or a resource, in an
+    /// instance of its module. For the node that represents a whole `module` block, `instance` is
+    /// an instance of the calling module instead.
     pub(crate) nodes: Vec<Vec<Value>>,
     /// Results of subexpressions, such as `x[*].id`, that many instances evaluate.
     memo: Memo,
@@ -84,7 +86,9 @@ impl Values {
         (self.nodes[node].get(instance).cloned()).unwrap_or_else(Value::dynamic)
     }
 
-    /// Builds the value of a whole module call in the calling instance `parent`.
+    /// Builds the value of `module.NAME` as seen from the calling module instance `parent`: an
+    /// object with the outputs of `child`, or a collection of such objects with `count` or
+    /// `for_each`.
     pub(crate) fn call_value(&self, graph: &Graph<'_>, child: ModuleId, parent: usize) -> Value {
         let symbols = &graph.modules[child];
         let Some((_, call)) = symbols.caller else {
@@ -99,7 +103,8 @@ impl Values {
                 _ => object,
             });
         };
-        // As in OpenTofu, a repeated module without outputs appears to have no instances.
+        // Match OpenTofu: if a module has `count`, `for_each` or `enabled` but declares no outputs,
+        // `module.NAME` evaluates as if the module had no instances.
         let is_repeated = call.repetition.expr().is_some();
         let listed = range
             .clone()
@@ -149,7 +154,8 @@ impl<'a> InstanceScope<'a> {
         Self { own, ..self }
     }
 
-    /// Returns the scope of the arguments of the call that created this module instance.
+    /// Returns the scope in which this instance's `module` block is evaluated: the parent module,
+    /// with this instance's `count` or `each` values.
     pub(crate) fn caller(self) -> Self {
         let module = self.values.module(self.site);
         Self::new(self.graph, self.values, module.parent).with_item(&module.item)
@@ -159,7 +165,8 @@ impl<'a> InstanceScope<'a> {
         &self.values.module(self.site).address
     }
 
-    /// Resolves a single output without the others, which may not be evaluated yet.
+    /// Resolves a reference such as `module.a.out` directly to that output. Avoids building the
+    /// whole `module.a` object, whose other outputs may not have been evaluated yet.
     fn output(&self, child: ModuleId, traversal: &Traversal) -> Option<Resolved> {
         let output = self.graph.selected_output(child, traversal)?;
         let range = self.values.calls[child].get(self.site.instance)?.clone()?;

@@ -12,7 +12,7 @@ use crate::providers::{ProviderInstance, ResourceIdentity};
 #[derive(Clone, Debug, Default)]
 pub struct State {
     pub resources: BTreeMap<InstanceAddress, StateObject>,
-    /// The value of a sensitive output is marked.
+    /// The root module's outputs by name. The values of sensitive outputs carry the sensitive mark.
     pub outputs: BTreeMap<Name, Value>,
 }
 

@@ -18,7 +18,9 @@ pub struct Reference<'a> {
 }
 
 impl Expr {
-    /// Returns the free traversals in source order, including those in untaken branches.
+    /// Returns the expression's references, such as `var.a`, in source order. Includes references
+    /// in branches that would not be evaluated, but not references to the variables of its own
+    /// `for` expressions.
     pub fn traversals(&self) -> Vec<&Traversal> {
         let references = self.references().into_iter();
         references.map(|reference| reference.traversal).collect()
@@ -170,7 +172,8 @@ fn collect_references<'a>(
             bound.truncate(outer);
         }
         kind => {
-            // Pass the accessors only to the first child, which is their base: `a` in `a[i].b`.
+            // In `a[i].b`, the accessors `[i].b` apply to the first child, `a`, and not to the
+            // index `i`. Pass them to the first child only.
             let mut following: &[Accessor] = match kind {
                 ExprKind::Access { accessors, .. } => accessors,
                 _ => &[],

@@ -15,7 +15,8 @@ struct Node {
     height: u16,
 }
 
-/// The written form of an expression, where static analysis needs more than [`ExprKind`].
+/// Records how an expression was written, which [`ExprKind`] does not preserve. Static analysis
+/// needs this, for example to read a JSON string or an unquoted object key as a reference.
 #[derive(Clone)]
 pub(crate) enum Origin {
     Native,
@@ -23,7 +24,7 @@ pub(crate) enum Origin {
     BareKey(Expr),
     /// A JSON string, with its decoded text.
     JsonString(Arc<str>),
-    /// Any other JSON value.
+    /// A value from a JSON document that is not a string: a number, boolean, null, array or object.
     Json,
 }
 
@@ -42,15 +43,18 @@ pub enum ExprKind {
     Template(Vec<Expr>),
     /// `"${x}"` with no other text, which yields the value of `x` without conversion.
     TemplateWrap(Expr),
-    /// Concatenates the strings of the tuple that the inner `For` expression yields.
+    /// A `%{for}` directive in a template. The inner `For` expression yields a string for each
+    /// iteration, and the result is their concatenation.
     TemplateJoin(Expr),
     Tuple(Vec<Expr>),
-    /// If a key repeats, the last item wins, unless [`Expr::is_json`]: then evaluation fails.
+    /// An object such as `{ a = 1 }`. In native syntax, the last of several equal keys wins. In
+    /// JSON ([`Expr::is_json`]), a repeated key is an evaluation error.
     Object(Vec<ObjectItem>),
     /// A name with all attributes and literal indexes that directly follow: `a.b[0]["c"]`.
     Traversal(Traversal),
-    /// Accessors on any other value, or from the first computed index or splat onwards.
-    /// `a.b[i].c` is the base `a.b` with the accessors `[i]` and `.c`.
+    /// Attribute accesses, indexes or splats that cannot be part of a static `Traversal`, as in
+    /// `f(x).a`. A traversal ends at the first computed index or splat, so `a.b[i].c` has the base
+    /// `a.b` and the accessors `[i]` and `.c`.
     Access {
         base: Expr,
         accessors: Vec<Accessor>,
@@ -80,7 +84,8 @@ pub struct Ident {
 
 #[derive(Clone, Debug)]
 pub struct ObjectItem {
-    /// Evaluates like any expression, because a bare name is stored as a string.
+    /// The item's key. An unquoted name, as in `{ a = 1 }`, is stored as a string literal, so keys
+    /// need no special handling during evaluation.
     pub key: Expr,
     pub value: Expr,
 }
@@ -140,7 +145,7 @@ pub struct For {
     pub key_var: Option<Arc<str>>,
     pub value_var: Arc<str>,
     pub collection: Expr,
-    /// Present exactly in the object form.
+    /// The key in `{for ... : key => value}`. `None` for the tuple form, `[for ... : value]`.
     pub key: Option<Expr>,
     pub value: Expr,
     pub condition: Option<Expr>,

@@ -13,13 +13,15 @@ use crate::value::{Data, Entries, Value};
 #[derive(Clone, Debug, PartialEq)]
 pub struct Constraint {
     ty: Type,
-    /// `ty` with optional attributes flagged.
+    /// The type that values are converted to. Same as `ty`, but also records which object
+    /// attributes are optional.
     target: Type,
     /// `None` if no attribute at any depth has a default.
     defaults: Option<Arc<Defaults>>,
 }
 
-/// The locations of defaults, mirroring the structure of the type.
+/// The nested constraints of a collection, tuple or object type. Used to find the `optional(TYPE,
+/// DEFAULT)` defaults at any depth.
 #[derive(Debug, PartialEq)]
 enum Defaults {
     Collection(Constraint),
@@ -121,7 +123,7 @@ impl Constraint {
         Self::new(target, has_defaults.then_some(Defaults::Object(attributes)))
     }
 
-    /// Returns the type, in which all attributes are required.
+    /// Returns the plain type of the converted values, without the `optional` markers and defaults.
     pub fn ty(&self) -> &Type {
         &self.ty
     }
@@ -168,7 +170,8 @@ impl Constraint {
         matches!(&self.target, Type::Object(attributes) if attributes.optional.contains(name))
     }
 
-    /// Returns the default of the object attribute `name`, without the defaults nested within.
+    /// Returns the `DEFAULT` of an attribute declared as `name = optional(TYPE, DEFAULT)`. Defaults
+    /// that are declared inside `TYPE` are not applied to the result.
     pub fn default_of(&self, name: &str) -> Option<&Value> {
         match self.defaults.as_deref()? {
             Defaults::Object(attributes) => attributes.get(name)?.default.as_ref(),
@@ -225,8 +228,8 @@ impl Defaults {
             let value = match entries.remove(name).filter(|given| !given.is_null()) {
                 None => attribute.constraint.fill(default),
                 Some(given) if default.is_null() => given,
-                // An unknown value cannot end up null here, because a null would be replaced with
-                // the default.
+                // If `given` is unknown, record that the value will not be null. Should the value
+                // turn out to be null, the non-null default replaces it.
                 Some(given) => given.refine_not_null(),
             };
             entries.insert(name.clone(), value);

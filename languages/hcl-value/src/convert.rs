@@ -93,8 +93,8 @@ fn to_object(
     let mut converted = Entries::new();
     for (name, ty) in attributes.iter() {
         let attribute = match value.get(name) {
-            // Use `convert`, which checks the type again. For a map, the initial check does not
-            // verify that the elements fit the optional attributes.
+            // The source is a map. The earlier type check did not verify that its elements fit the
+            // optional attributes, so call `convert`, which checks the type, instead of `apply_at`.
             Some(present) if value.ty().is_collection() => {
                 convert(present, ty).map_err(|error| error.within(Step::Key(name.clone())))?
             }
@@ -162,7 +162,8 @@ pub(crate) fn common_type(values: &[Value]) -> Option<Type> {
     types.all(|ty| ty == first).then(|| first.clone())
 }
 
-/// Converts an unknown value, keeping the facts that survive the conversion.
+/// Converts an unknown value to an unknown value of type `ty`. Keeps the length bounds and any
+/// non-null guarantee. For a set, the minimum length is capped at 1, because duplicates collapse.
 fn to_unknown(value: &Value, ty: Type) -> Value {
     let (mut min_length, max_length) = value.length_bounds();
     if matches!(ty, Type::Set(_)) {

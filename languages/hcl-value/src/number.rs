@@ -35,7 +35,8 @@ pub struct Number {
     precision: u32,
 }
 
-/// Every number has exactly one representation.
+/// The storage of a number's value. The form is canonical: a given value always uses the same
+/// variant with the same contents.
 #[derive(Clone)]
 enum Repr {
     Small(i64),
@@ -200,7 +201,9 @@ impl Number {
                 let scale = i32::try_from(exact.exponent).ok();
                 match (mantissa, scale.filter(|scale| scale.abs() < 1000)) {
                     (Some(mantissa), Some(scale)) => mantissa * 2f64.powi(scale),
-                    // Near the limits of `f64`, the standard parser handles subnormal numbers.
+                    // The mantissa or exponent is too extreme for the multiplication above. Convert
+                    // through a decimal string instead, because the standard parser handles
+                    // subnormal results correctly.
                     _ => (self.format('e', Some(40)).parse()).unwrap_or(sign * f64::INFINITY),
                 }
             }

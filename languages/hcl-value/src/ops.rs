@@ -131,7 +131,8 @@ pub fn index(collection: &Value, key: &Value) -> Result<Value, Error> {
             Some(name) if ty.is_collection() => {
                 by_name(collection, name, key.contains_marks())?.with_marks(key.marks())
             }
-            // As in OpenTofu, the selected attribute does not inherit the marks of the key.
+            // Unlike with a map, indexing an object with a sensitive key does not make the result
+            // sensitive. This matches OpenTofu.
             Some(name) => by_name(collection, name, key.contains_marks())?,
             None => unknown_element(ty),
         },

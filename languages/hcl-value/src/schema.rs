@@ -113,7 +113,8 @@ pub enum Nesting {
     Set,
     /// A map of objects. Each block has its key as a label.
     Map,
-    /// A single block that is never null. Not valid for attributes.
+    /// Like `Single`, but an omitted block yields an object with empty contents instead of null.
+    /// Valid only for nested blocks, not for nested attributes.
     Group,
 }
 

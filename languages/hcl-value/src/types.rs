@@ -18,8 +18,8 @@ pub type Name = Arc<str>;
 /// `list of string` or `object`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Type {
-    /// `any` in a constraint. As the type of a value, a type that is not decided yet: only null and
-    /// unknown values have this type.
+    /// A type that is not determined yet. Written as `any` in a type constraint. Only null and
+    /// unknown values can have this type.
     Dynamic,
     /// A boolean.
     Bool,
@@ -39,13 +39,15 @@ pub enum Type {
     Object(Arc<Composite<BTreeMap<Name, Type>>>),
 }
 
-/// The members of a tuple or object type, with a cached summary.
+/// The element types of a tuple type or the attribute types of an object type. Also caches
+/// properties of the whole type, such as its size and depth.
 #[derive(Eq)]
 pub struct Composite<T> {
     summary: Summary,
     members: T,
-    /// Attributes that conversion may fill with null. Empty except in the private conversion target
-    /// of a [`Constraint`](crate::Constraint).
+    /// The names of the optional attributes, which conversion sets to null if they are missing.
+    /// Only the internal target type of a [`Constraint`](crate::Constraint) has optional
+    /// attributes.
     pub(crate) optional: BTreeSet<Name>,
 }
 
@@ -81,8 +83,8 @@ impl<T: PartialEq> PartialEq for Composite<T> {
             return false;
         }
         if self.summary.size > MAX_UNCHARGED_SIZE {
-            // Ignoring the error is safe: the budget stays exhausted, so the caller's next charge
-            // fails.
+            // Charge the comparison of large types to the evaluation budget. `eq` cannot return an
+            // error, but an exhausted budget stays exhausted, so the caller's next charge fails.
             let levels = usize::from(self.summary.depth).max(1);
             let _ = budget::spend(self.summary.size as usize / levels / budget::KEYS_PER_STEP);
         }

@@ -21,9 +21,11 @@ pub use refinement::{Bound, Refinement};
 
 /// Maximum nesting depth of a value or type. Operations on values recurse once per level.
 pub const MAX_DEPTH: usize = 128;
-/// Maximum [`Value::size`]. Allows 100,000 resource instances of 300 parts each.
+/// Maximum [`Value::size`]. Large enough for a list of 100,000 resource instances with 300 nested
+/// values each.
 pub const MAX_SIZE: usize = 32 << 20;
-/// String bytes that count as a part in [`Value::size`].
+/// A string adds 1 to [`Value::size`] for every this many bytes, so that long strings count as more
+/// work.
 const BYTES_PER_PART: usize = 32;
 
 /// The entries of a map or the attributes of an object, in byte order of their keys.
@@ -66,7 +68,8 @@ pub enum Data {
     String(String),
     /// The elements of a list.
     List(Vec<Value>),
-    /// The elements of a set in iteration order. They have no marks.
+    /// The elements of a set, in iteration order. Marks such as sensitivity are stored on the set
+    /// as a whole, never on its elements.
     Set(Vec<Value>),
     /// The elements of a tuple.
     Tuple(Vec<Value>),
@@ -194,7 +197,8 @@ impl Value {
         Self::new(Type::map(element), Data::Map(entries))
     }
 
-    /// Gives an untyped null or unknown the element type of its collection.
+    /// Gives a null or unknown value that has no type yet the type `ty`, so that the value can be
+    /// an element of a collection of `ty`. Other values are returned unchanged.
     fn typed_as(self, ty: &Type) -> Self {
         match self.ty().is_dynamic() && !ty.is_dynamic() {
             true => Self::new(ty.clone(), self.data().clone()).with_marks(self.marks),
@@ -207,7 +211,7 @@ impl Value {
         &self.node.ty
     }
 
-    /// Returns the content, for matching.
+    /// Returns the value's content as an enum, for use in a `match`.
     pub fn data(&self) -> &Data {
         &self.node.data
     }

@@ -29,7 +29,9 @@ impl Symbol {
         }
     }
 
-    /// Encodes `value` in a scale that has `2^resolution` symbols for each power of two.
+    /// Encodes a match length or distance as a deflate symbol plus extra bits. Each range between
+    /// two powers of two is divided among `2^resolution` symbols, and the extra bits select the
+    /// exact value. Symbols are numbered from `first_index`.
     fn logarithmic(value: usize, resolution: usize, first_index: usize) -> Self {
         let extra_bits = (value.max(1).ilog2() as usize).saturating_sub(resolution);
         let index = first_index + (extra_bits << resolution) + (value >> extra_bits);
@@ -70,7 +72,8 @@ fn tally(symbols: impl Iterator<Item = Symbol>, alphabet: usize) -> (Vec<usize>,
 struct Header {
     runs: Vec<Symbol>,
     code: Code,
-    /// The number of entries of [`CODE_LENGTH_ORDER`] that are written.
+    /// How many code lengths of the header's own Huffman code are written, in the order of
+    /// [`CODE_LENGTH_ORDER`]. This is `HCLEN + 4` in RFC 1951.
     listed: usize,
     bits: usize,
 }
@@ -146,7 +149,8 @@ impl Writer {
         }
     }
 
-    /// Returns the output, which must end with a stored block.
+    /// Returns the compressed bytes. The last block written must be a stored (uncompressed) block,
+    /// which ends on a byte boundary. Otherwise, the final bits are lost.
     pub(super) fn into_bytes(self) -> Vec<u8> {
         self.bytes
     }
@@ -184,7 +188,8 @@ impl Writer {
             tally(symbols.iter().map(|pair| pair.0), LITERAL_SYMBOLS);
         let (mut distance_counts, distance_bits) =
             tally(symbols.iter().filter_map(|pair| pair.1), DISTANCE_SYMBOLS);
-        // A dynamic block must describe at least one distance.
+        // The header of a dynamic Huffman block must define at least one distance code. Add a dummy
+        // symbol if the block has no matches.
         if distance_counts.iter().all(|count| *count == 0) {
             distance_counts[0] = 1;
         }

@@ -38,7 +38,9 @@ impl Code {
         if let [only] = symbols[..] {
             lengths[only] = 1;
         }
-        // Each level lists weights in order, and whether each belongs to a symbol or a package.
+        // Build the lists of the package-merge algorithm. Each level is a sorted list of `(weight,
+        // is_symbol)`. An entry is either a symbol, or a package that sums two adjacent entries of
+        // the previous level.
         let mut levels: Vec<Vec<(usize, bool)>> = Vec::new();
         for _ in 0..max_length.min(symbols.len().saturating_sub(1)) {
             let pairs = levels
@@ -76,7 +78,7 @@ impl Code {
             .sum()
     }
 
-    /// Returns the lengths up to the last used symbol.
+    /// Returns the code length of each symbol, without the trailing zeros of unused symbols.
     pub(super) fn used_lengths(&self) -> &[u8] {
         let unused = self
             .lengths

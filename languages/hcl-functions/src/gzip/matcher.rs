@@ -1,13 +1,16 @@
-//! Finds repetitions with hash chains and lazy matching. Every constant affects the output.
+//! The LZ77 stage of deflate compression: finds repeated byte sequences, using hash chains and lazy
+//! matching. Changing any constant here changes the compressed bytes.
 
 const WINDOW: usize = 1 << 15;
 const HASH_BITS: u32 = 17;
 const HASH_MULTIPLIER: u32 = 0x1e35_a7bd;
 const MIN_MATCH: usize = 4;
 const MAX_MATCH: usize = 258;
-/// A match of the minimum length is only used up to this distance.
+/// A match of only `MIN_MATCH` bytes is ignored if the earlier occurrence is more than this many
+/// bytes back.
 const MAX_SHORT_DISTANCE: usize = 4096;
-/// A match of this length is used without trying the next position.
+/// A match of at least this many bytes is accepted at once. For a shorter match, the compressor
+/// first checks whether a longer match starts at the next byte.
 const LAZY_LENGTH: usize = 16;
 /// A match of this length ends the search.
 const SUFFICIENT_LENGTH: usize = 128;
@@ -34,8 +37,9 @@ struct Matcher<'a> {
     /// For each position, the previous position with the same hash, stored plus one as in `heads`.
     /// Indexed by the position modulo the window size.
     chain: Vec<usize>,
-    /// The oldest input position that a streaming compressor would still hold in its buffer of two
-    /// windows. Tracked to reproduce the output of Go's compressor.
+    /// The input offset at which the sliding buffer of Go's compressor, `2 * WINDOW` bytes long,
+    /// would currently start. This compressor has the whole input in memory, but simulates that
+    /// buffer to produce identical output.
     buffer_start: usize,
 }
 
@@ -84,8 +88,11 @@ impl Matcher<'_> {
         previous.checked_sub(1)
     }
 
-    /// Inserts `position`, and returns its best match. `rival` is the length of the match that
-    /// starts a byte earlier.
+    /// Adds `position` to the hash chains, and searches the preceding input for the longest match
+    /// with the bytes at `position`.
+    ///
+    /// `rival` is the length of the match found at the previous byte. The search is skipped if that
+    /// match is already long enough.
     fn visit(&mut self, position: usize, rival: usize) -> Option<Match> {
         let buffer_end = self.buffer_start + 2 * WINDOW;
         if buffer_end < self.input.len() && position + MIN_MATCH + MAX_MATCH > buffer_end {

@@ -24,14 +24,16 @@ type Result<T> = std::result::Result<T, &'static str>;
 pub(super) struct Translation {
     pub(super) pattern: String,
     pub(super) group_names: Vec<Option<String>>,
-    /// The number of atoms with all repetitions written out, which estimates the compiled size.
+    /// An estimate of the pattern's compiled size: the number of atoms, such as literals and
+    /// classes, after expanding counted repetitions like `a{3}` to `aaa`.
     pub(super) weight: usize,
 }
 
 #[derive(Clone, Copy, Default)]
 struct Size {
     weight: usize,
-    /// The largest product of nested repetition counts.
+    /// The largest total repetition count of any subpattern. Nested counts multiply, so
+    /// `(a{10}){20}` gives 200.
     repeats: usize,
 }
 
@@ -41,7 +43,8 @@ struct Translator<'a> {
     /// The size of the innermost open group so far, excluding `operand`.
     group: Size,
     outer_groups: Vec<Size>,
-    /// The latest atom or group, if a repetition may follow.
+    /// The size of the most recent atom or group, to which a following `*` or `{n}` would apply.
+    /// `None` if no repetition is allowed at this position.
     operand: Option<Size>,
 }
 

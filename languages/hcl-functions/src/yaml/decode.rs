@@ -23,7 +23,8 @@ struct Builder {
     open: Vec<OpenCollection>,
     anchors: BTreeMap<String, Value>,
     root: Option<Value>,
-    /// The number of values and entries created. Aliases share their target.
+    /// The number of values and map entries allocated so far, to be charged to the evaluation
+    /// budget. A YAML alias shares the anchored value instead of copying that value.
     created: usize,
 }
 

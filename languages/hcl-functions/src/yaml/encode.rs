@@ -12,7 +12,8 @@ const FOLD_COLUMN: usize = 80;
 /// Longer keys are written on their own line after `?`.
 const MAX_SIMPLE_KEY_BYTES: usize = 128;
 
-/// The text that precedes a node on its line.
+/// The place at which a YAML value is written, such as after `key:` or `-`. Determines whether a
+/// collection can start on the same line.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Position {
     Root,
@@ -47,7 +48,8 @@ fn is_printable(c: char) -> bool {
     matches!(c, '\n' | ' '..='~' | '\u{a0}'..='\u{fffd}') && c != '\u{feff}'
 }
 
-/// Returns `true` if `text` has several lines, and survives being written as a literal block.
+/// Returns whether to write `text` as a YAML literal block (`|`). The text must contain a line
+/// break, no unprintable characters, and no line that ends in a space.
 fn suits_block(text: &str) -> bool {
     text.contains('\n')
         && text.chars().all(is_printable)

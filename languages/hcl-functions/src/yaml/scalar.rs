@@ -47,7 +47,8 @@ pub(super) fn resolve(text: &str, style: ScalarStyle, tag: Option<&str>) -> Resu
     }
 }
 
-/// Returns the value that `text` denotes, unless `text` is an ordinary string.
+/// Interprets an unquoted YAML scalar as a null, boolean, number or, with `allow_timestamp`, a
+/// timestamp. Returns `None` if `text` is an ordinary string.
 fn implied(text: &str, allow_timestamp: bool) -> Result<Option<Value>> {
     let number = match text {
         "" | "~" | "null" | "Null" | "NULL" => return Ok(Some(Value::null(Type::Dynamic))),

@@ -1,4 +1,4 @@
-//! Functions that depend on the host.
+//! Tests of the functions that use files, the time or randomness through the `Host` trait.
 
 use anneal_hcl_functions::{FileKind, Host};
 use anneal_hcl_value::{Type, Value};

@@ -1,4 +1,5 @@
-//! Small inputs that ask for large results or much work.
+//! Tests that functions enforce their limits when a small input would need excessive memory or CPU
+//! time.
 
 use anneal_definition::{Budget, Limits};
 use anneal_hcl_functions::ErrorKind;

@@ -14,7 +14,9 @@ use crate::builtin::optional;
 const DYNAMIC: &str = "dynamic";
 
 impl Template {
-    /// Matches `body` with `schema`, whose implied type is `ty`. Items with errors are left out.
+    /// Checks the arguments and nested blocks of `body` against `schema`, and prepares them for
+    /// evaluation. `ty` must be `schema.implied_type()`. Invalid items are reported in
+    /// `diagnostics` and left out.
     pub(crate) fn compile(
         body: &Body,
         span: &Span,
@@ -62,7 +64,7 @@ impl Template {
     }
 }
 
-/// Groups blocks by the type that they have or generate.
+/// Groups nested blocks by block type. A `dynamic "disk"` block is grouped with the `disk` blocks.
 fn group_blocks<'a>(
     blocks: &'a [SyntaxBlock],
     schema: &Block,
@@ -213,7 +215,8 @@ fn source(
     })
 }
 
-/// Returns the `content` body, the label and the iteration of a `dynamic` block.
+/// Decodes a `dynamic` block. Returns the body of its `content` block, the label expression for the
+/// generated blocks, and its `for_each` and `iterator` settings.
 fn dynamic_parts(
     block: &SyntaxBlock,
     has_label: bool,
@@ -242,7 +245,8 @@ fn dynamic_parts(
     Ok((body.body.clone(), label, Dynamic { for_each, iterator }))
 }
 
-/// Returns the type of an argument, in which nested attributes are optional unless required.
+/// Returns the type constraint to which an argument's value is converted. A nested attribute may be
+/// omitted unless the schema marks the attribute as required.
 pub fn argument_constraint(attribute: &Attribute) -> Constraint {
     let (nesting, attributes) = match &attribute.kind {
         AttributeKind::Value(ty) => return ty.clone().into(),

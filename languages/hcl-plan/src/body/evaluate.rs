@@ -20,7 +20,8 @@ pub(crate) enum Storage {
 }
 
 impl Template {
-    /// Returns an object of the schema's implied type, with the marks of the expressions.
+    /// Evaluates the block's arguments and nested blocks to an object of the type that the schema
+    /// describes. Values keep their marks, such as sensitivity.
     pub(crate) fn evaluate(
         &self,
         scope: &dyn Scope,
@@ -38,7 +39,8 @@ impl Template {
         }
     }
 
-    /// Returns an object with only the members `names`, which may contain ephemeral values.
+    /// Evaluates only the arguments and nested blocks listed in `names`, and returns them as an
+    /// object. Ephemeral values are allowed, because the result is not stored.
     pub(crate) fn evaluate_members(
         &self,
         scope: &dyn Scope,
@@ -64,7 +66,8 @@ impl Template {
         }
     }
 
-    /// Returns the object in which every member that the body sets is unknown.
+    /// Returns a placeholder for the block's value. Arguments and nested blocks that the block sets
+    /// are unknown, and the others are null or empty.
     fn unknown_object(&self) -> Value {
         let members = self.members.iter().map(|(name, member)| {
             let value = match member {

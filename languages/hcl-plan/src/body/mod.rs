@@ -12,7 +12,8 @@ use anneal_hcl_value::{Constraint, Name, Path, Step, Type, Value};
 pub use compile::{argument_constraint, attribute_as_blocks};
 pub(crate) use evaluate::{Storage, charge_traversal};
 
-/// A body whose arguments and nested blocks are matched with a schema.
+/// The contents of an HCL block, checked against its schema but not yet evaluated. Built once per
+/// block, and evaluated for each instance. Unrelated to string templates and stack templates.
 pub(crate) struct Template {
     /// The header of the block.
     pub(crate) span: Span,
@@ -24,7 +25,8 @@ pub(crate) struct Template {
 }
 
 enum Member {
-    /// The null or empty value of a member that the body does not set.
+    /// The block does not set this attribute or nested block type. Holds the null or empty value to
+    /// use instead.
     Absent(Value),
     Argument(Argument),
     Blocks(Blocks),
@@ -45,7 +47,8 @@ struct Blocks {
     min_items: u64,
     /// 0 for no limit.
     max_items: u64,
-    /// Whether the schema declares an attribute, which the body writes as blocks.
+    /// Whether the schema declares this name as an attribute (a list or set of objects), although
+    /// the configuration uses nested block syntax.
     is_attribute: bool,
     sources: Vec<BlockSource>,
 }
@@ -53,7 +56,7 @@ struct Blocks {
 /// A nested block, or a `dynamic` block that generates any number of them.
 struct BlockSource {
     template: Template,
-    /// The key of a block in a map.
+    /// The block's label, if the schema nests these blocks as a map. The label becomes the map key.
     label: Option<Expr>,
     dynamic: Option<Dynamic>,
 }
@@ -74,7 +77,8 @@ impl Template {
         self.members.iter().map(|(name, _)| name)
     }
 
-    /// Like [`Self::traversals`], for the members whose names are `selected`.
+    /// Like [`Self::traversals`], but only for the arguments and nested blocks whose names
+    /// `selected` accepts.
     pub(crate) fn traversals_of(&self, selected: impl Fn(&Name) -> bool) -> Vec<&Traversal> {
         let mut found = Vec::new();
         for (_, member) in self.members.iter().filter(|(name, _)| selected(name)) {

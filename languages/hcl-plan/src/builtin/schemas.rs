@@ -69,7 +69,8 @@ fn block<'a>(attributes: impl IntoIterator<Item = (&'a str, Attribute)>) -> Bloc
     }
 }
 
-/// Returns the only built-in type of a mode.
+/// Returns the built-in provider's resource type for `mode`. The provider has a single managed
+/// type, a single data source and no ephemeral type.
 pub(super) fn resource_type(mode: ResourceMode) -> Option<&'static str> {
     match mode {
         ResourceMode::Managed => Some("terraform_data"),

@@ -1,4 +1,5 @@
-//! Properties of nodes that follow from their transitive dependencies.
+//! Analyses of the dependency graph, such as which nodes `-target` selects and which resources
+//! inherit `create_before_destroy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -63,8 +64,8 @@ impl Graph<'_> {
         resource.is_some_and(|block| targets.iter().any(|target| target.may_contain(&block)))
     }
 
-    /// Returns for each node whether a plan for `targets` evaluates the node. Such a plan includes
-    /// the root outputs that depend on selected resources only.
+    /// Returns, indexed by node id, whether a plan with these `-target` addresses evaluates the
+    /// node. A root output is included if all resources that the output depends on are included.
     pub(crate) fn select(&self, targets: &[Target], providers: &[NodeId]) -> Vec<bool> {
         if targets.is_empty() {
             return vec![true; self.nodes.len()];
@@ -125,10 +126,10 @@ impl Graph<'_> {
     }
 }
 
-/// Returns a set for modification, and charges for the copy if the set is shared.
+/// Like `Arc::make_mut`, but charges the memory budget if the set is shared and has to be copied.
 fn grow(set: &mut Resources) -> &mut BTreeSet<ConfigResource> {
     if Arc::strong_count(set) > 1 {
-        // The caller checks whether the budget is exhausted.
+        // Ignore an exhausted budget here, because the caller checks the budget afterwards.
         let _ = budget::retain(set.len() * size_of::<ConfigResource>());
     }
     Arc::make_mut(set)

@@ -61,7 +61,8 @@ impl Graph<'_> {
         dependencies.filter(is_needed).collect()
     }
 
-    /// Returns the members of a body whose values come from a plugin's data source.
+    /// Returns the names of the arguments and nested blocks in `body` that depend on a data source,
+    /// directly or indirectly. Data sources of the built-in provider do not count.
     pub(crate) fn data_members(&self, module: ModuleId, body: &Template) -> BTreeSet<Name> {
         let is_data = |id: &NodeId| {
             self.nodes[*id].resource().is_some_and(|resource| {

@@ -1,4 +1,5 @@
-//! Creates the nodes of the graph, and matches bodies with their schemas.
+//! Creates a dependency graph node for each declaration in the configuration, and checks resource
+//! and provider blocks against their schemas.
 
 use std::collections::BTreeMap;
 
@@ -89,7 +90,8 @@ impl<'a> Graph<'a> {
         self.modules.push(symbols);
     }
 
-    /// Replaces untyped resources with typed resources, and adds the providers that are in use.
+    /// Loads each resource's schema from its provider, turning `UntypedResource` nodes into
+    /// `Resource` nodes. Also adds a node for each provider configuration in use.
     pub(super) fn load_schemas(&mut self, stored: &[ProviderConfigAddress], report: &Report) {
         for id in 0..self.nodes.len() {
             let (module, Some(block)) = (self.nodes[id].module, self.nodes[id].block()) else {
@@ -209,7 +211,8 @@ fn compile(body: &Body, span: &Span, schema: &Block, diagnostics: &mut Diagnosti
 fn compile_provisioning(block: &Resource, diagnostics: &mut Diagnostics) -> Vec<Template> {
     let mut templates = Vec::new();
     for provisioner in &block.provisioners {
-        // Loading has rejected unknown provisioners.
+        // The lookup always succeeds, because unknown provisioner types were rejected when the
+        // configuration was loaded.
         if let Some(schema) = provisioner_schema(&provisioner.type_name) {
             let (body, span) = (&provisioner.body, &provisioner.span);
             templates.push(compile(body, span, &schema, diagnostics));

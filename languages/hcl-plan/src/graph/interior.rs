@@ -1,14 +1,16 @@
-//! Finds the nodes in the [interior](crate::interior) of each module.
+//! Finds the graph nodes that an incremental plan may skip, which form the
+//! [interior](crate::interior) of each module.
 
 use anneal_hcl_syntax::{Expr, ExprKind};
 
 use super::{Graph, Node, NodeId, NodeKind, ROOT, ResourceNode};
 
 impl Graph<'_> {
-    /// Returns for each node whether the node belongs to an interior.
+    /// Returns, indexed by node id, whether an incremental plan may skip the node. Such nodes form
+    /// the *interior* of a child module, which nothing else depends on. See `crate::interior`.
     pub(crate) fn interior_nodes(&self) -> Vec<bool> {
-        // Whether each node is needed outside its module's interior, and therefore cannot be
-        // skipped.
+        // `is_needed[id]` is set if an incremental plan must evaluate the node, because the node
+        // has a dependent that is in another module or cannot be skipped.
         let mut is_needed = vec![false; self.nodes.len()];
         let mut precedes_resource = is_needed.clone();
         let mut is_interior = is_needed.clone();
@@ -35,8 +37,8 @@ impl Graph<'_> {
 
     /// Returns whether a node's result depends only on the values that the node references.
     fn is_self_contained(&self, node: &Node<'_>) -> bool {
-        // Exclude modules with JSON files. Without a schema, their function calls cannot be listed
-        // and checked for effects.
+        // Never skip the root module or a module with JSON files. The function calls in a JSON body
+        // cannot be listed without a schema, so impure calls cannot be ruled out.
         let mut sources = self.modules[node.module].config.module.sources.iter();
         if node.module == ROOT || sources.any(|it| it.name().ends_with(".json")) {
             return false;

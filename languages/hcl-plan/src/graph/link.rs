@@ -12,7 +12,8 @@ use super::{
 };
 use crate::report::Report;
 
-/// The module in which an expression is evaluated, and the special names that are defined.
+/// The context for resolving an expression's references: the enclosing module, and whether `count`,
+/// `each` and `self` are available.
 #[derive(Clone, Copy)]
 struct Names {
     module: ModuleId,
@@ -68,8 +69,9 @@ impl Graph<'_> {
         }
     }
 
-    /// Returns the node that implicitly depends on `id`. For an `import` block, that is the target
-    /// resource. For most other nodes, that is the `Close` node of the enclosing module.
+    /// Returns the node that must wait for `id` even without referencing `id`. For an `import`
+    /// block, this is the imported resource. For most other nodes, this is the `Close` node, which
+    /// marks the completion of the enclosing module.
     fn implicit_dependent(&self, id: NodeId, report: &Report) -> Option<NodeId> {
         let module = &self.modules[self.nodes[id].module];
         match &self.nodes[id].kind {

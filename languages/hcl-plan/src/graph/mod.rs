@@ -45,8 +45,9 @@ pub(crate) struct Graph<'a> {
     pub(crate) stages: Vec<Stage>,
 }
 
-/// A step of the evaluation order. The `values` are evaluated first, in order. The `resources` do
-/// not depend on each other, and follow as a batch.
+/// A group of graph nodes that are evaluated together. The non-resource nodes in `values`, such as
+/// locals, are evaluated first, in order. The `resources` are independent of each other, and are
+/// then evaluated as a batch.
 #[derive(Default)]
 pub(crate) struct Stage {
     pub(crate) values: Vec<NodeId>,
@@ -70,15 +71,17 @@ pub(crate) struct Node<'a> {
     pub(crate) module: ModuleId,
     pub(crate) kind: NodeKind<'a>,
     pub(crate) dependencies: Vec<NodeId>,
-    /// The dependencies from `depends_on`. For a data source, also the managed resources that its
-    /// arguments refer to.
+    /// The dependencies whose pending changes can postpone a data source's read until the apply.
+    /// These are the `depends_on` entries and, for a data source, the managed resources that its
+    /// arguments reference.
     awaited: Vec<NodeId>,
 }
 
 pub(crate) enum NodeKind<'a> {
     /// Determines the instances of the module. Every other node of the module depends on this node.
     Expand,
-    /// Depends on every node of the module, and yields the value of the whole module call.
+    /// Marks the completion of a module. Depends on the module's other nodes, and evaluates to the
+    /// value of `module.NAME` in the calling module.
     Close,
     Variable(&'a Variable),
     Local(&'a Local),
@@ -112,8 +115,9 @@ pub(crate) struct ResourceNode<'a> {
     /// The bodies of the `provisioner` and `connection` blocks.
     pub(crate) provisioning: Vec<Template>,
     pub(crate) provider: NodeId,
-    /// The key expression with which a module call's `providers` argument selects a provider
-    /// instance, and the called module.
+    /// Set if a `module` block passes this resource's provider with an instance key, as in
+    /// `providers = { aws = aws.by_region[each.key] }`. Holds the key expression and the called
+    /// module.
     pub(crate) passed_key: Option<(&'a Expr, ModuleId)>,
     pub(crate) provider_meta: Option<Value>,
 }
@@ -185,7 +189,8 @@ impl ResourceNode<'_> {
 }
 
 impl<'a> Node<'a> {
-    /// Returns the block of a resource of any mode.
+    /// Returns the node's `resource`, `data` or `ephemeral` block, or `None` for other kinds of
+    /// nodes.
     pub(crate) fn block(&self) -> Option<&'a Resource> {
         match &self.kind {
             NodeKind::Resource(resource) => Some(resource.block),

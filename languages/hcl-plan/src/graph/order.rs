@@ -9,7 +9,9 @@ use crate::report::Report;
 const MAX_LISTED_NODES: usize = 20;
 
 impl Graph<'_> {
-    /// Puts each node in the earliest possible stage. Returns `None` if the graph has a cycle.
+    /// Sorts the nodes topologically into stages, which are evaluated in sequence. Each node goes
+    /// into the earliest stage that its dependencies allow. Returns `None` if the graph has a
+    /// cycle.
     pub(super) fn schedule(&self, report: &Report) -> Option<Vec<Stage>> {
         let count = self.nodes.len();
         let mut dependents = vec![Vec::new(); count];

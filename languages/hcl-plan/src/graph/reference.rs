@@ -10,7 +10,7 @@ use anneal_hcl_value::Type;
 use super::{Graph, ModuleId, NodeId};
 use crate::catalog::suggestion;
 
-/// The object at the start of a reference.
+/// The thing that a reference names, such as the resource `aws_vpc.main` in `aws_vpc.main.id`.
 #[derive(Clone, Copy)]
 pub(crate) enum Referent {
     /// A variable, a local value or a resource.

@@ -1,4 +1,5 @@
-//! Implements the paths of `ignore_changes`.
+//! Implements `ignore_changes = [...]` by copying the listed attributes from the existing object
+//! into the configuration.
 
 use anneal_hcl_syntax::{Span, StepKind};
 use anneal_hcl_value::{Data, Step, Type, Value};
@@ -23,7 +24,8 @@ fn restore(config: &Value, prior: &Value, path: &[StepKind]) -> Value {
         && config.is_known()
         && (prior.ty() == config.ty() || prior.is_null())
     {
-        // Ignoring a key of a map also ignores whether the key is present.
+        // An ignored map key, such as `tags["a"]`, must be neither added nor removed. Copy the
+        // entry from `prior`, or remove the entry if `prior` lacks the key.
         let mut entries = config.entries().clone();
         match prior.get(name) {
             Some(value) => entries.insert(name.clone(), value.clone().with_marks(prior.marks())),

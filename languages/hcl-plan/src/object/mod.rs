@@ -12,7 +12,7 @@ pub(crate) use ignore::ignore_paths;
 /// The schema of a resource type, with properties that are too costly to derive per instance.
 pub(crate) struct ResourceType {
     pub(crate) schema: Arc<Schema>,
-    /// The null of the implied type.
+    /// A null value with the object type that the resource's schema describes.
     pub(crate) null: Value,
     has_secrets: bool,
 }
@@ -50,13 +50,15 @@ impl ResourceType {
         Members::from(&self.schema.block).deferred(config)
     }
 
-    /// Returns the configuration that yields `object`, for `ignore_changes = all`.
+    /// Derives a configuration from an existing `object` by setting its read-only attributes to
+    /// null. With `ignore_changes = all`, the result is planned in place of the real configuration.
     pub(crate) fn as_config(&self, object: &Value) -> Value {
         Members::from(&self.schema.block).without_computed(object)
     }
 }
 
-/// The members of a block, or of the objects of a nested attribute.
+/// The attribute and nested block schemas of an object. Lets the same code handle both blocks and
+/// nested attributes.
 #[derive(Clone, Copy)]
 struct Members<'a> {
     attributes: &'a BTreeMap<String, Attribute>,
@@ -73,7 +75,8 @@ impl<'a> From<&'a Block> for Members<'a> {
 }
 
 impl Members<'_> {
-    /// Returns the structure of a nested attribute or block type.
+    /// Returns the nesting mode and the inner schema of the nested block type or nested attribute
+    /// `name`. Returns `None` for a plain attribute or an unknown name.
     fn nested(self, name: &str) -> Option<(Nesting, Self)> {
         static NO_BLOCKS: BTreeMap<String, NestedBlock> = BTreeMap::new();
         if let Some(nested) = self.blocks.get(name) {

@@ -14,7 +14,8 @@ use crate::changes::{CheckKind, CheckResult, CheckStatus, InstanceCheck};
 use crate::graph::{NodeId, NodeKind};
 use crate::scope::InstanceScope;
 
-/// The results so far, by the address of the block and then of the instance.
+/// The results of the conditions checked so far, keyed by block address and kind, and then by
+/// instance address.
 #[derive(Default)]
 pub(super) struct Results(BTreeMap<(String, CheckKind), BTreeMap<String, InstanceCheck>>);
 
@@ -150,7 +151,8 @@ impl Walk<'_> {
         Some((self.graph.describe(id).0, kind))
     }
 
-    /// Records the failure of a `check` block's data source.
+    /// Marks the `check` block named `check` as failed, because its nested data source could not be
+    /// read.
     pub(super) fn fail_check(&self, check: &str, module: &ModuleInstance) {
         let name = format!("check.{check}");
         let result = InstanceCheck {
@@ -183,7 +185,8 @@ fn qualified(module: impl Display, name: impl Display) -> String {
     }
 }
 
-/// Returns the result of a condition, or `None` if unknown, and the error message.
+/// Evaluates the `condition` and `error_message` arguments of a condition block. The boolean is
+/// `None` if the condition's value is unknown.
 fn operands(
     condition: &Condition,
     scope: &InstanceScope<'_>,

@@ -13,7 +13,8 @@ use crate::expansion::{argument_name, expand};
 use crate::graph::{ModuleId, NodeId, NodeKind};
 
 impl Walk<'_> {
-    /// Defers a node if necessary, and returns whether the node is deferred.
+    /// Postpones the node to a later plan if the node needs values that are not known yet, or
+    /// depends on a postponed node. Returns whether the node was postponed.
     pub(super) fn defer_if_unknown(&mut self, id: NodeId) -> bool {
         if self.mode != Mode::Plan || !self.options.allow_deferral {
             return false;

@@ -1,4 +1,4 @@
-//! `import` blocks.
+//! Evaluates `import` blocks during planning, and reads the objects to import from their providers.
 
 use anneal_definition::budget;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey, ModuleStep};
@@ -100,14 +100,16 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// An imported object has no recorded marks, so the object takes those of its configuration.
+/// Marks the sensitive attributes of a newly imported object. No state records them yet, so they
+/// are derived from the schema and the resource's configuration.
 pub(super) fn mark_imported(task: &mut InstanceTask<'_>) {
     if let (Some(prior), Some(_)) = (&mut task.prior, &task.detail.import_id) {
         prior.value = task.resource_type.mark(&prior.value, &task.config);
     }
 }
 
-/// Unlike in other blocks, `for_each` may also be a list or a tuple.
+/// Expands the `for_each` of an `import` block into an item for each import. Unlike in other
+/// blocks, `for_each` may also be a list or a tuple.
 fn items(import: &Import, scope: &InstanceScope<'_>) -> Result<Vec<Item>, Diagnostic> {
     let Some(expr) = &import.for_each else {
         return Ok(vec![Item::default()]);

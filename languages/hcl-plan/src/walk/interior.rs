@@ -1,4 +1,5 @@
-//! Omits and describes the [interiors](crate::interior) of module instances.
+//! Supports incremental planning. Skips the [interiors](crate::interior) of the module instances
+//! that the caller expects to be unchanged, and records the inputs of each interior in the plan.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -23,7 +23,8 @@ struct Members<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Returns the value of the target, which may be unknown. Errors of other nodes are reported.
+    /// Evaluates `request.target` and its dependencies during the apply, and returns the target's
+    /// value, which may be unknown. Errors in the dependencies are added to the walk's diagnostics.
     pub(crate) fn evaluate_late(mut self, request: &'a LateRequest) -> Result<Value, LateError> {
         (self.late, self.values.is_applying) = (Some(request), true);
         let module = self
@@ -110,7 +111,8 @@ impl<'a> Walk<'a> {
         value.map_err(LateError::Failed)
     }
 
-    /// Evaluates `start` and its dependencies, and returns the module instance of the target.
+    /// Evaluates the nodes in `start` and, transitively, the nodes that their values need. Returns
+    /// the module instance that contains `request.target`.
     fn run_closure(
         &mut self,
         request: &LateRequest,
@@ -136,7 +138,9 @@ impl<'a> Walk<'a> {
         site.ok_or(LateError::Undeclared)
     }
 
-    /// Gives managed resources their stored values, and reads the other resources.
+    /// Evaluates a batch of resource nodes during the apply. Managed resources take their values
+    /// from `LateRequest::objects`. Data sources and ephemeral resources are read from their
+    /// providers.
     pub(super) fn read_resources(&mut self, mut batch: Vec<NodeId>) {
         let (graph, Some(request)) = (self.graph, self.late) else {
             return;

@@ -173,7 +173,8 @@ fn computed_step(accessor: &AccessorKind, scope: &InstanceScope<'_>) -> Result<S
         .ok_or_else(|| Diagnostic::error("invalid key in `replace_triggered_by`"))
 }
 
-/// Requests a plan from the prior object. A tainted object is planned as a creation.
+/// Builds the provider's first plan request for a managed instance; a replacement needs a second
+/// request. A tainted object is left out, so that the provider plans a creation.
 fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     if task.address.resource.mode != ResourceMode::Managed {
         return None;
@@ -182,7 +183,8 @@ fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     Some(task.plan_request(prior, effective_config(task).unmark_deep().0))
 }
 
-/// Returns the configuration after `ignore_changes`. Ignored parts have the prior object's marks.
+/// Returns the instance's configuration with `ignore_changes` applied: each ignored argument takes
+/// its value, and its sensitivity, from the existing object.
 fn effective_config(task: &InstanceTask<'_>) -> Value {
     let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) else {
         return task.config.clone();

@@ -49,15 +49,17 @@ const BYTES_PER_VALUE: usize = 48;
 /// The purpose of a walk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Nothing is expanded, and variables, resources and module outputs are unknown.
+    /// Validates each block once, without expanding `count` or `for_each`. Variables, resources and
+    /// module outputs evaluate to unknown values.
     Validate,
     Plan,
-    /// Resources evaluate to their refreshed state, so that provider configurations can refer to
-    /// them.
+    /// Plans the deletion of all objects. Resources still evaluate to their refreshed state,
+    /// because provider configurations may reference them.
     Destroy,
     /// Resources have the values of the stored state, and no provider is configured.
     Console,
-    /// Managed resources have the values of the stored state, and only some nodes are evaluated.
+    /// Evaluates a `LateRequest` during the apply. Only the nodes that the requested value needs
+    /// are visited, and managed resources evaluate to their stored state.
     Late,
 }
 
@@ -90,7 +92,8 @@ pub(crate) struct Walk<'a> {
     changed: Vec<BTreeSet<ModuleInstance>>,
     /// The positions of the updates and replacements in `plan.resources`.
     modified: BTreeMap<InstanceAddress, usize>,
-    /// In a destroy plan, the objects that are already refreshed.
+    /// In a destroy plan, the objects that have been refreshed and whose deletion is still to be
+    /// planned.
     doomed: Vec<task::Task<'a, ()>>,
     create_before_destroy: Vec<bool>,
     checks: RefCell<conditions::Results>,
@@ -141,8 +144,8 @@ impl<'a> Walk<'a> {
         self.values
     }
 
-    /// Evaluates every node, but does not ask providers to validate the `stored` blocks. The plan
-    /// that follows validates those blocks.
+    /// Validates every node, but skips provider validation for `stored`, the resource blocks that
+    /// have objects in the state. The plan that follows validates those blocks.
     pub(crate) fn evaluate_except(mut self, stored: impl Iterator<Item = ConfigResource>) {
         self.stored.extend(stored.map(|block| (block, Vec::new())));
         self.run();
@@ -195,7 +198,8 @@ impl<'a> Walk<'a> {
         needed.collect()
     }
 
-    /// Records the properties of blocks that follow from the graph alone.
+    /// Records in the plan which resource blocks use `create_before_destroy`, and which are
+    /// included only as dependencies of a `-target`.
     fn describe_blocks(&mut self) {
         let blocks = self.graph.order();
         for (id, block) in blocks.filter_map(|id| Some((id, self.graph.config_resource(id)?))) {

@@ -1,4 +1,4 @@
-//! The instances of module calls.
+//! Expands `module` blocks into their instances, and collects the outputs of those instances.
 
 use anneal_definition::budget;
 use anneal_hcl_config::Repetition;
@@ -10,7 +10,9 @@ use crate::graph::{ModuleId, NodeId};
 use crate::scope::{ExpandedModule, InstanceScope};
 
 impl Walk<'_> {
-    /// Determines the instances of the block at `span`. They must be known in a plan.
+    /// Evaluates the `count`, `for_each` or `enabled` argument of the block at `span` into a list
+    /// of instances. An unknown value is an error when planning, and yields `None` otherwise.
+    /// Validation never yields instances.
     pub(super) fn instances(
         &self,
         repetition: &Repetition,
@@ -69,7 +71,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Builds the value of the whole call once, for all references to share.
+    /// Computes and stores the value of `module.NAME` for each instance of the calling module, so
+    /// that references do not have to rebuild the value.
     pub(super) fn close_module(&mut self, id: NodeId, module: ModuleId) {
         let callers = 0..self.values.calls[module].len();
         let values = callers.map(|caller| self.values.call_value(self.graph, module, caller));

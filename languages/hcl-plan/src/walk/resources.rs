@@ -1,4 +1,4 @@
-//! The steps that resources of all modes go through.
+//! The validation and planning steps that `resource`, `data` and `ephemeral` blocks have in common.
 
 use std::mem;
 
@@ -23,7 +23,8 @@ use crate::scope::{InstanceScope, Site};
 struct Group {
     id: NodeId,
     site: Site,
-    /// `None` if the instances are unknown or omitted.
+    /// The keys of the block's instances. `None` if the keys are unknown, or if an incremental plan
+    /// skips the block.
     keys: Option<Vec<InstanceKey>>,
 }
 
@@ -213,7 +214,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Builds the value of each resource once, for all references to share.
+    /// Combines each resource's instances into the value of a reference to the whole resource, such
+    /// as a tuple for `count`. The value is stored, so that references do not have to rebuild it.
     fn publish(&mut self, groups: Vec<Group>, tasks: &[InstanceTask<'a>]) {
         let mut tasks = tasks.iter().map(|task| &task.detail).peekable();
         for Group { id, site, keys } in groups {

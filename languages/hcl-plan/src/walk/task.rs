@@ -35,11 +35,13 @@ pub(super) struct Task<'a, D> {
     /// `None` if the resource block no longer exists.
     pub(super) resource: Option<&'a ResourceNode<'a>>,
     pub(super) prior: Option<StateObject>,
-    /// The evaluated body with its marks. Unknown before the evaluation, and for a deletion.
+    /// The instance's evaluated arguments and nested blocks, including marks such as sensitivity.
+    /// Unknown until they are evaluated, and always unknown for an object to delete.
     pub(super) config: Value,
     /// Whether an error excludes the instance from the remaining steps.
     pub(super) failed: bool,
-    /// Whether the instance needs no provider call.
+    /// Whether to skip provider calls for the instance. Set if the instance is known to be up to
+    /// date or, during validation, if the following plan will validate the instance.
     pub(super) is_settled: bool,
     pub(super) detail: D,
 }
@@ -54,7 +56,8 @@ pub(super) struct Declared<'a> {
     pub(super) import_id: Option<String>,
     /// The planned change of a managed instance, or the deferred read of a data source.
     pub(super) change: Option<Box<ResourceChange>>,
-    /// The value for references. Unknown until the instance is planned or read.
+    /// The value that expressions see when they reference this instance. Unknown until the instance
+    /// has been planned or read.
     pub(super) value: Value,
 }
 
@@ -141,7 +144,10 @@ pub(super) fn provider_object(object: &StateObject) -> ProviderObject {
 }
 
 impl<'a> Walk<'a> {
-    /// Sends a request for each task that needs one, and passes on the successful responses.
+    /// Makes batched provider calls for `tasks`, skipping those that have failed or are up to date.
+    ///
+    /// `request` builds a task's request, or returns `None` if no call is needed. `send` sends a
+    /// batch, and `accept` receives each successful response.
     pub(super) fn call<D, R, T>(
         &self,
         tasks: &mut [Task<'a, D>],
@@ -202,8 +208,9 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// Converts the diagnostics of a response, and locates them in the body that the request came from.
-/// Providers quote arguments, so the marked strings of `secrets` are masked.
+/// Converts a provider's errors and warnings to diagnostics that point to the source of the block,
+/// `template`. A provider may quote argument values, so every sensitive string in `secrets` is
+/// masked in the messages.
 pub(super) fn translate(
     failed: bool,
     diagnostics: Vec<ProviderDiagnostic>,

@@ -17,7 +17,7 @@ use crate::scope::InstanceScope;
 struct Given<'a> {
     value: Value,
     span: &'a Span,
-    /// The source of a root variable's value.
+    /// For a root variable, describes where the value was set, such as `TF_VAR_zone`.
     origin: Option<&'a str>,
 }
 

@@ -9,7 +9,8 @@ use anneal_hcl_value::{Data, Value};
 
 use crate::fake::{Fake, set};
 
-/// Maximum number of plans until every value is known, which limits the depth of a test's graph.
+/// Maximum number of plans that the simulated apply runs. Each round makes further values known, so
+/// this limits the length of the dependency chains in a test.
 const MAX_ROUNDS: usize = 8;
 
 pub(crate) struct Setup {
@@ -65,7 +66,8 @@ impl Setup {
             .expect_err("the plan must fail")
     }
 
-    /// Returns the state after creating every object. Each round makes more values known.
+    /// Simulates an apply from an empty state, and returns the final state. Plans repeatedly until
+    /// no changes remain, because the objects created in each round make further values known.
     pub(crate) fn apply(&self) -> State {
         let mut state = State::default();
         for _ in 0..MAX_ROUNDS {

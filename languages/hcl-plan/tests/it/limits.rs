@@ -51,8 +51,8 @@ fn each_instance_pays_for_indexing_another_instance() {
     "#;
     let module = "variable \"n\" {}\noutput \"o\" { value = var.n }";
     let setup = Setup::load(&[("main.tf", main), ("m/main.tf", module)], &[]);
-    // With such a small base budget, the plan must fit in the fixed allowance per instance.
-    // Quadratic work would exceed that allowance.
+    // The evaluation budget is a base amount plus a fixed allowance per instance. Keep the base
+    // small, so that the test fails if the work grows quadratically with the number of instances.
     let limits = Limits {
         steps: 10_000,
         ..Limits::default()

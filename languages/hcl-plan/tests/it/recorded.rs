@@ -8,7 +8,8 @@ use anneal_hcl_value::Value;
 
 use crate::harness::{Setup, render};
 
-/// The attributes that the recorded lines show.
+/// The resource attributes that are included in the plans recorded from OpenTofu, and are therefore
+/// compared.
 const SHOWN: [&str; 5] = ["content", "filename", "input", "output", "triggers"];
 
 type Sections<'a> = BTreeMap<&'a str, &'a str>;

@@ -1,4 +1,5 @@
-//! Instances that the caller declares unchanged.
+//! Tests that a plan skips provider calls for the instances that `AppliedConfigs` reports as
+//! unchanged.
 
 use std::sync::Arc;
 

@@ -16,7 +16,8 @@ pub(super) struct ForHeader {
 }
 
 impl ForHeader {
-    /// Returns the tuple form that yields `value` for every element.
+    /// Completes this header to the expression `[for ... in ... : value]`, without an `if`
+    /// condition.
     pub(super) fn yielding(self, value: Expr) -> Box<For> {
         Box::new(For {
             key_var: self.key_var,

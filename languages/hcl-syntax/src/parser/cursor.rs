@@ -95,8 +95,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Returns the text from the next token onwards, without moving. Spans therefore never end in
-    /// white space.
+    /// Returns the remaining text, starting at the next token. The cursor does not advance over the
+    /// skipped white space, so a span that ends at the cursor has no trailing white space.
     pub(super) fn peek(&self) -> &'a str {
         &self.text[self.token_start()..]
     }
@@ -199,7 +199,8 @@ impl<'a> Parser<'a> {
         Box::new(error.at(&self.span(start, end)))
     }
 
-    /// Runs `parse` a level deeper, with the given treatment of line breaks.
+    /// Runs `parse` with the nesting depth increased by one, or fails at `MAX_DEPTH`. If
+    /// `multiline` is set, line breaks count as white space during `parse`.
     pub(super) fn nested<T>(
         &mut self,
         multiline: bool,

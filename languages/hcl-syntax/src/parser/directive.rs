@@ -68,7 +68,8 @@ impl Parser<'_> {
         }
     }
 
-    /// Consumes pieces up to the next unmatched `else`, `endif` or `endfor`.
+    /// Builds a template expression from `pieces`. Stops at the end of the template, or before the
+    /// `else`, `endif` or `endfor` of the enclosing directive.
     fn parts(&mut self, pieces: &mut Pieces) -> Parsed<ExprKind> {
         let mut parts = Vec::new();
         let mut only_text = true;

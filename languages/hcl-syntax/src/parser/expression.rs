@@ -49,7 +49,8 @@ impl Parser<'_> {
         self.node(start, kind)
     }
 
-    /// Parses operands that are joined by operators of a precedence above `floor`.
+    /// Parses a chain of binary operations by precedence climbing. Stops before the first operator
+    /// whose precedence is `floor` or lower.
     fn binary(&mut self, floor: u8) -> Parsed<Expr> {
         let start = self.start();
         let mut left = self.operand()?;

@@ -1,5 +1,5 @@
-//! The JSON syntax. A general JSON parser would lose the spans, the text of numbers and repeated
-//! properties, which may stand for several blocks.
+//! Parses HCL's JSON syntax. A general-purpose JSON parser would discard source locations, the
+//! exact digits of numbers, and duplicate keys, which can declare several blocks of the same type.
 
 use std::sync::Arc;
 

@@ -10,7 +10,8 @@ use crate::{diagnostic::Diagnostic, expr::ExprKind};
 #[derive(Clone, Copy, PartialEq)]
 enum Delimiter<'a> {
     Quote,
-    /// A line that holds only this marker.
+    /// The template is a heredoc, which ends at a line that contains only this marker, such as
+    /// `EOT`.
     Heredoc(&'a str),
     EndOfInput,
 }
@@ -19,8 +20,9 @@ fn starts_sequence(text: &str) -> bool {
     matches!(text.as_bytes(), [b'$' | b'%', b'{', ..])
 }
 
-/// Removes the indentation that all lines of a `<<-` heredoc share. Blank lines are left alone.
-/// A line whose preceding line break was removed by a strip marker does not count as a line.
+/// Removes the common indentation from the lines of a `<<-` heredoc. Blank lines are left
+/// unchanged. If a `~` strip marker has removed a line break, the following text counts as part of
+/// the previous line.
 fn remove_indentation(pieces: &mut [Piece]) {
     let mut shared = usize::MAX;
     let mut indented = Vec::new();
@@ -78,8 +80,11 @@ impl<'a> Parser<'a> {
         self.assemble(pieces)
     }
 
-    /// Reads up to and including the delimiter. Outside of quotes, a piece of text ends with its
-    /// line, so a strip marker removes at most one line break.
+    /// Splits a template into literal text, interpolations and directives, and consumes the closing
+    /// `delimiter`.
+    ///
+    /// In heredocs and template files, each line of text is a separate piece. A `~` strip marker
+    /// trims only the adjacent piece, and so removes at most one line break.
     fn pieces(&mut self, opening: usize, delimiter: Delimiter<'a>) -> Parsed<Vec<Piece>> {
         let mut pieces: Vec<Piece> = Vec::new();
         let mut strip_next = false;

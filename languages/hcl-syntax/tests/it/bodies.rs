@@ -1,4 +1,4 @@
-//! The body interface behaves the same for both syntaxes.
+//! Tests that `Body` decodes native HCL syntax and JSON syntax in the same way.
 
 use anneal_hcl_syntax::{Body, Diagnostics};
 

@@ -5,7 +5,8 @@ use std::{fs, path::Path};
 use anneal_hcl_syntax::{Expr, ExprKind, Source, parse_native};
 use serde_json::Value;
 
-/// Checks each `[source, answer]` line of a data file.
+/// Reads `[source, expected]` JSON lines from `tests/data/FILE`, and asserts that `answer(source)`
+/// equals `expected` for each line.
 fn compare(file: &str, answer: impl Fn(&str) -> Value) {
     let path = Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data");
     let lines = fs::read_to_string(path.join(file)).unwrap();

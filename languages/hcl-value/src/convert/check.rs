@@ -61,8 +61,9 @@ pub(super) fn check(source: &Type, target: &Type) -> Result<(), Error> {
     }
 }
 
-/// Returns the type that the children of a `source` value are converted to in a `target`
-/// collection.
+/// Returns the element type for converting a value of type `source` to the collection type
+/// `target`. When a tuple or object is converted to a collection of `any`, this is the common type
+/// of its elements.
 pub(super) fn element_target(source: &Type, target: &Type) -> Result<Type, Error> {
     let element = target.element().unwrap_or(&Type::Dynamic);
     if !element.is_dynamic() || source.is_collection() {

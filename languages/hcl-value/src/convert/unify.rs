@@ -76,7 +76,8 @@ fn unify_members(types: &[Type]) -> Option<Vec<Type>> {
     (0..width).map(|index| unify(&column(index))).collect()
 }
 
-/// Returns the collection type whose element type unifies all members of all `types`.
+/// Unifies `types` to a single collection type, whose element type is the common type of all their
+/// elements and attributes. For example, tuples of different lengths become a list.
 fn flatten_into(types: &[Type], collection: fn(Type) -> Type) -> Option<Type> {
     let members: Vec<_> = types.iter().flat_map(Type::members).collect();
     Some(collection(unify(&members)?)).filter(|unified| accepts_all(unified, types))
@@ -111,7 +112,8 @@ fn choose_among(types: &[Type]) -> Option<Type> {
             distinct.push(ty.clone());
         }
     }
-    // Generality is only a partial order, so candidates are visited in topological order.
+    // Try more general types first. Some pairs of types are incomparable, so an ordinary sort would
+    // not work. Use a topological sort instead.
     let precedes = |a: usize, b: usize| generality(&distinct[a], &distinct[b]).is_gt();
     let indexes = || 0..distinct.len();
     let count_blockers = |b| indexes().filter(|a| precedes(*a, b)).count();

@@ -106,7 +106,8 @@ impl Number {
         self.checked_sub(&multiple)
     }
 
-    /// Computes a nonzero integer result that needs no rounding without allocating.
+    /// Fast path that applies `operation` to two `i64` values without allocating. Returns `None` if
+    /// an operand is not an `i64`, or if the result overflows, is zero or needs rounding.
     fn small_result(&self, other: &Self, operation: fn(i64, i64) -> Option<i64>) -> Option<Self> {
         let precision = self.precision.max(other.precision);
         let result = operation(self.to_i64()?, other.to_i64()?)?;

@@ -25,7 +25,8 @@ impl Decimal {
         Self { digits, point }.trimmed()
     }
 
-    /// Finds the fewest digits that are within half a unit in the last place of a nonzero number.
+    /// Returns the shortest decimal that rounds back to `exact` at `precision` bits. `exact` must
+    /// not be zero.
     fn shortest(exact: &Exact, precision: u32) -> Self {
         // Fast path: if the exact decimal digits fit within the precision, at under four bits per
         // digit, then every digit is significant and the exact form is the shortest.
@@ -35,8 +36,9 @@ impl Decimal {
         }
         let exponent = exact.magnitude() - i64::from(precision) - 1;
         let middle = exact.scaled_to(exponent).into_parts().1;
-        // The bounds lie halfway to the neighboring numbers. Ties round to even, so the bounds
-        // identify this number only if its mantissa is even.
+        // Any decimal between `lower` and `upper`, the midpoints to the two adjacent floats, parses
+        // back to this number. Ties round to even, so the midpoints themselves qualify only if this
+        // number's mantissa is even.
         let inclusive = !middle.bit(1);
         let lower = Self::exact(&(&middle - 1u8), exponent);
         let upper = Self::exact(&(&middle + 1u8), exponent);
@@ -99,7 +101,8 @@ impl Decimal {
         self.trimmed()
     }
 
-    /// Writes the digits from `10^first` down to `10^units`, then a fraction of `decimals` digits.
+    /// Writes the digits for the places `10^first` down to `10^units`. If `decimals` is positive,
+    /// appends a decimal point and that many further digits.
     fn write(&self, out: &mut String, first: i64, units: i64, decimals: i64) {
         for place in (units - decimals.max(0)..=first).rev() {
             if place == units - 1 {

@@ -38,8 +38,8 @@ impl Value {
         }
         let steps = self.size().min(other.size()) / budget::KEYS_PER_STEP;
         if steps > 0 && !Arc::ptr_eq(&self.node, &other.node) {
-            // Ignoring the error is safe: the budget stays exhausted, so the caller's next charge
-            // fails.
+            // Charge the comparison to the evaluation budget. This method cannot return an error,
+            // but an exhausted budget stays exhausted, so the caller's next charge fails.
             let _ = budget::spend(steps);
         }
         let (a, b) = (self.ty(), other.ty());
@@ -52,8 +52,11 @@ impl Value {
         }
     }
 
-    /// Compares two values if either is null or unknown, and returns `None` otherwise. `Some(None)`
-    /// means that the result of the comparison is unknown.
+    /// Handles the cases of `==` in which an operand is null or unknown.
+    ///
+    /// Returns `Some(Some(result))` if the result is certain, and `Some(None)` if the result is
+    /// unknown. Returns `None` if both operands are known and non-null, and so need an ordinary
+    /// comparison.
     fn equals_as_null_or_unknown(&self, other: &Self) -> Option<Option<bool>> {
         Some(match (self.data(), other.data()) {
             (Data::Unknown(_), Data::Unknown(_)) => None,
@@ -95,7 +98,8 @@ impl Value {
     }
 }
 
-/// Returns `true` if an unknown value of type `ty` within `range` cannot become `known`.
+/// Returns `true` if an unknown value can never equal `known`, because `known` does not fit the
+/// unknown value's type `ty` or its constraints `range`.
 fn excludes(range: &Refinement, ty: &Type, known: &Value) -> bool {
     match known.data() {
         Data::Null => range.not_null,

@@ -1,4 +1,5 @@
-//! The iteration order of sets, which shows in results such as `tolist(set)[0]`.
+//! Defines the order of a set's elements. Configurations can observe this order, for example with
+//! `tolist(set)[0]`.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -10,11 +11,11 @@ use super::{Data, Value};
 /// significant digits.
 const ORDER_DIGITS: usize = 10;
 
-/// Sorts unmarked elements and removes duplicates. Elements with unknown parts are never
-/// duplicates.
+/// Puts the elements of a set in canonical order, and removes duplicates. The elements must have no
+/// marks. An element that contains unknown values is never treated as a duplicate.
 ///
-/// Primitives have their natural order, and structures the byte order of an encoding. Unknown
-/// elements follow, and null is last.
+/// Primitive values sort in their natural order. Collections and objects sort by the bytes of their
+/// `encoding`. Unknown elements follow the known elements, and null is last.
 pub(super) fn canonical(mut items: Vec<Value>) -> Vec<Value> {
     if items.len() < 2 {
         return items;

@@ -13,13 +13,15 @@ const MAX_EXPANDED_LENGTH: usize = 1 << 20;
 /// with a following character.
 const DELIMITERS: &str = "-_:;/\\,.(){}[]|?!~ \t@#$%^&*+\"'";
 
-/// The facts that are known about an unknown value. The default has none. All facts but `not_null`
-/// apply only if the value turns out not to be null.
+/// Constraints that an unknown value will satisfy once known, such as a string prefix or a numeric
+/// range. The default has no constraints. Unless `not_null` is set, the value may still turn out to
+/// be null.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Refinement {
     /// The value will not be null.
     pub not_null: bool,
-    /// The string will start with these bytes. See [`Refinement::stable_prefix`].
+    /// A prefix that the unknown string is guaranteed to have once its value is known. See
+    /// [`Refinement::stable_prefix`].
     pub prefix: String,
     /// The lower bound of a number.
     pub min: Option<Bound>,
@@ -51,9 +53,9 @@ impl Bound {
 }
 
 impl Refinement {
-    /// Returns the part of `text` that stays unchanged whichever characters are appended. The last
-    /// character is dropped unless it is a common delimiter, because a combining character could
-    /// follow.
+    /// Returns the prefix of `text` that survives Unicode normalization, whatever is appended
+    /// later. The last character is dropped, because an appended combining accent could merge with
+    /// that character. Common delimiters never merge, and are kept.
     pub fn stable_prefix(text: &str) -> String {
         let text = to_nfc(text);
         let mut graphemes = text.grapheme_indices(true);
@@ -62,7 +64,8 @@ impl Refinement {
         };
         let line_break = graphemes.find(|(_, grapheme)| matches!(*grapheme, "\n" | "\r"));
         let end = match line_break {
-            // OpenTofu keeps only the first line, unless the text ends in a combinable character.
+            // Match OpenTofu, which cuts a multi-line prefix at the first line break, unless the
+            // last character could combine with a following accent.
             Some((position, _)) if !is_combinable(last) => position,
             _ if last.len() == 1 && DELIMITERS.contains(last) => text.len(),
             _ => start,
@@ -70,7 +73,8 @@ impl Refinement {
         text[..end].to_owned()
     }
 
-    /// Removes the facts that do not apply to `ty`.
+    /// Drops the constraints that are meaningless for a value of type `ty`, such as a string prefix
+    /// on a number.
     fn restricted_to(self, ty: &Type) -> Self {
         let mut kept = Self {
             not_null: self.not_null && !ty.is_dynamic(),
@@ -91,7 +95,8 @@ impl Refinement {
         kept
     }
 
-    /// Returns the known value that these facts imply, if any.
+    /// Returns a known value if the constraints determine the value or its shape. For example, a
+    /// non-null number with equal inclusive bounds must be that number.
     fn implied_value(&self, ty: &Type) -> Option<Value> {
         if !self.not_null {
             return None;
@@ -111,7 +116,8 @@ impl Refinement {
     }
 }
 
-/// Returns `true` if normalization changes `grapheme` when a combining accent follows.
+/// Returns whether Unicode normalization (NFC) could alter `grapheme` if a combining accent were
+/// appended. For example, `e` and an acute accent merge into `é`.
 fn is_combinable(grapheme: &str) -> bool {
     let mut accented = ('\u{300}'..='\u{338}').map(|accent| format!("{grapheme}{accent}"));
     accented.any(|text| to_nfc(&text) != text)

@@ -110,13 +110,15 @@ impl<'l> Evaluator<'l> {
         self.evaluate(node, &scope)
     }
 
-    /// Charges steps to the expression's own limit and to the budget.
+    /// Counts `steps` against both this expression's `MAX_STEPS` limit and the thread's shared
+    /// evaluation budget.
     pub(super) fn spend(&mut self, steps: usize) -> YaqlResult<()> {
         self.count(steps)?;
         self.charge(steps)
     }
 
-    /// Charges steps to the budget only.
+    /// Charges `steps` to the thread's shared evaluation budget, without counting them against this
+    /// expression's `MAX_STEPS` limit.
     pub(super) fn charge(&mut self, steps: usize) -> YaqlResult<()> {
         self.pending_steps = self.pending_steps.saturating_add(steps);
         match self.pending_steps >= STEPS_PER_CHARGE {
@@ -157,7 +159,8 @@ impl<'l> Evaluator<'l> {
         }
     }
 
-    /// Charges steps to the expression's own limit only.
+    /// Counts `steps` against this expression's `MAX_STEPS` limit, without charging the thread's
+    /// shared evaluation budget.
     pub(super) fn count(&mut self, steps: usize) -> YaqlResult<()> {
         match self.steps_left.checked_sub(steps) {
             Some(left) => self.steps_left = left,
@@ -220,8 +223,8 @@ impl<'l> Evaluator<'l> {
     pub(super) fn canonical_key(&mut self, item: &Item) -> YaqlResult<String> {
         self.spend(item.extent().size)?;
         let identity = item.canonical_key();
-        // Callers store these keys in a set, so charge for long keys. The step limit already bounds
-        // the memory of short keys.
+        // Callers keep these keys in a set, so count long keys against the memory budget. Short
+        // keys need no accounting, because the step limit bounds their number.
         if identity.len() > BYTES_PER_SIZE_UNIT {
             self.allocate(identity.len())?;
         }
@@ -537,8 +540,8 @@ impl<'l> Evaluator<'l> {
     }
 }
 
-/// Computes the extent of a list or map that contains `items`. Fails if it exceeds the depth or
-/// size limit.
+/// Computes the nesting depth and total size of a list or map that contains `items`. Fails if
+/// either exceeds its limit.
 fn container_extent<'i>(items: impl Iterator<Item = &'i Item>) -> YaqlResult<Extent> {
     let mut total = Extent { depth: 1, size: 1 };
     for extent in items.map(Item::extent) {

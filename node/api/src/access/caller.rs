@@ -107,9 +107,11 @@ impl CallCredentials {
         self
     }
 
-    /// If these credentials hold a renewed OIDC token, installs them in the same user's
-    /// `open_calls` on the connection. Otherwise, a long-running call such as a plan would be cut
-    /// off when its original token expires.
+    /// Passes a renewed OIDC token on to the calls that are still running on the same connection.
+    /// Each entry of `open_calls` that holds an older token of the same user is replaced with
+    /// `self`.
+    ///
+    /// Without this, a long call such as a plan would be cut off when its original token expires.
     pub fn renew<'a>(self: &Arc<Self>, open_calls: impl Iterator<Item = &'a mut Arc<Self>>) {
         let Some(user) = &self.oidc_user else {
             return;
@@ -466,7 +468,8 @@ impl Caller {
     /// the authenticated identity.
     pub(crate) fn annotate_author(&self, claimed: &str) -> String {
         if self.is_member {
-            // A member forwards an author name that has already been annotated.
+            // Another cluster member has forwarded this request, and has already added the original
+            // caller's identity to the name.
             return claimed.to_owned();
         }
         let identity = match &self.auth_method {

@@ -36,14 +36,15 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             // A preview reads real objects. For a caller with only the planner role, the handler
             // restricts the preview and redacts the result.
             ("Preview", InNamespace(Planner)),
-            // Validation queries cloud APIs.
+            // The viewer role is not enough, because validating a template queries cloud APIs.
             ("Validate", InNamespace(Planner)),
             ("Delete", InNamespace(Operator)),
             ("Pause", InNamespace(Operator)),
             ("Resume", InNamespace(Operator)),
             ("Cancel", InNamespace(Operator)),
             ("Rollback", InNamespace(Operator)),
-            // A check can trigger the repair of drift.
+            // A drift check requires the operator role, because the check can trigger repairs that
+            // modify objects.
             ("Check", InNamespace(Operator)),
             ("Show", InNamespace(Viewer)),
             ("List", InNamespace(Viewer)),
@@ -128,8 +129,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         &[
             ("WhoAmI", InAnyNamespace(Viewer)),
             ("SignIn", InAnyNamespace(Viewer)),
-            // The handler prevents a namespace administrator from granting access to other
-            // namespaces.
+            // An administrator of any namespace may call this RPC. The RPC handler then checks that
+            // the new token grants no access to other namespaces.
             ("CreateToken", InAnyNamespace(Admin)),
             ("RevokeToken", InAnyNamespace(Admin)),
             ("List", InAnyNamespace(Admin)),
@@ -144,7 +145,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("SetPolicy", InAllNamespaces(Admin)),
             ("UnsetPolicy", InAllNamespaces(Admin)),
             ("Get", InNamespace(Viewer)),
-            // The handler lists only the namespaces that the caller may read.
+            // A role in any namespace is enough, because the RPC handler filters the result to the
+            // namespaces that the caller may read.
             ("List", InAnyNamespace(Viewer)),
         ],
     ),
@@ -225,7 +227,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         "grpc.health.v1.Health",
         &[("Check", Public), ("Watch", Public), ("List", Public)],
     ),
-    // The protocol schema is public.
+    // gRPC reflection needs no authentication, because the protocol schema is not secret.
     (
         "grpc.reflection.v1.ServerReflection",
         &[("ServerReflectionInfo", Public)],
@@ -259,8 +261,9 @@ mod tests {
 
     use super::*;
 
-    /// The health and reflection services come from a library, so they are covered by the
-    /// integration test of the permission table instead.
+    /// The permission table must list exactly the RPCs in the protocol descriptors. The `grpc.*`
+    /// health and reflection services come from a library and are excluded here; an integration
+    /// test covers them.
     #[test]
     fn permission_table_matches_protocol_descriptors() {
         let all = DescriptorPool::decode(anneal_proto::DESCRIPTORS).expect("descriptors");

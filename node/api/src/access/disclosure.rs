@@ -21,8 +21,9 @@ pub(crate) enum Disclosure {
     /// Secrets that a resource type generates, such as random strings and signal tokens. These
     /// values are flagged as sensitive so that clients can avoid displaying them.
     Generated,
-    /// Additionally reveals values computed from hidden parameters, as Heat does
-    /// (`hide_values_only`).
+    /// Also reveals values that are computed from hidden parameters, while the parameters
+    /// themselves stay masked. This is Heat's behaviour, which a request selects with
+    /// `hide_values_only`.
     Derived,
     /// Additionally reveals the values of hidden parameters (`show_secrets`).
     Full,

@@ -101,7 +101,8 @@ impl ExternalUser {
         self.identities.delegate(&self.token).await
     }
 
-    /// Returns whether the user's delegated permissions are meant for another namespace.
+    /// Returns `true` if the permissions that this user can delegate to a stack are restricted to a
+    /// namespace other than `namespace`.
     ///
     /// # Errors
     ///

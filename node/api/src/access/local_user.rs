@@ -110,7 +110,7 @@ fn query_sock_diag(remote: SocketAddr, local: SocketAddr) -> io::Result<Option<u
 /// number of connections on the machine.
 fn search_proc_tables(remote: SocketAddr, local: SocketAddr) -> io::Result<Option<u32>> {
     let mut tables = fs::read_to_string("/proc/net/tcp")?;
-    // The file does not exist if IPv6 is disabled.
+    // Ignore a read error, because `/proc/net/tcp6` does not exist if IPv6 is disabled.
     tables.push_str(&fs::read_to_string("/proc/net/tcp6").unwrap_or_default());
     Ok(find_socket_owner(&tables, remote, local))
 }

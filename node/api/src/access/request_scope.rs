@@ -15,7 +15,8 @@ pub(crate) trait RequestScope {
         false
     }
 
-    /// Whether the request asks for values computed from hidden parameters, as Heat returns them.
+    /// Whether the request sets `hide_values_only`. As in Heat, the response then masks the hidden
+    /// parameters themselves, but reveals values that are computed from them.
     fn hides_values_only(&self) -> bool {
         false
     }
@@ -75,7 +76,8 @@ of_cluster! {
     WhoAmIRequest, SignInRequest, RevokeTokenRequest, ListAccessRequest,
 }
 
-/// The handler checks the roles that the token grants.
+/// This request has no namespace of its own. The RPC handler checks instead that the caller may
+/// grant the new token's roles.
 impl RequestScope for v1::CreateTokenRequest {
     fn author_mut(&mut self) -> Option<&mut String> {
         Some(&mut self.by)

@@ -11,15 +11,18 @@ use anneal_statemachine::id::{ResourceId, Text};
 /// Maximum number of nodes in a graph. A larger graph would not be readable on one screen.
 const MAX_NODES: usize = 120;
 
-/// Builds the graph of a stack. Callers must intern all resource names before the types.
+/// Builds the graph that a stack's overview displays. Call `path` for every resource before
+/// registering any resource type.
 pub(super) struct GraphBuilder {
     /// Whether each resource gets its own node.
     is_unfolded: bool,
     graph: Graph,
-    /// Template paths, or resource names if the graph is not folded.
+    /// The paths by which resources are grouped into nodes; see `template_path`. Holds full
+    /// resource names if each resource gets its own node.
     paths: Interner,
     types: Interner,
-    /// Node index for each pair of path id and type id.
+    /// The index of the graph node for each `(path id, type id)`. The ids come from `paths` and
+    /// `types`.
     node_index: BTreeMap<(u32, u32), u32>,
     /// Scratch buffer for the current resource's path, reused to avoid allocations.
     path: String,
@@ -47,7 +50,8 @@ impl Interner {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Node {
-    /// Resource name. For a folded node, the template path, which is empty for the root template.
+    /// The resource's name. If the node groups several resources, the path of the nested template
+    /// that contains them, which is empty for the root template.
     pub(super) name: String,
     /// Resource type, or empty if the node contains several types.
     pub(super) type_name: Text,
@@ -80,12 +84,14 @@ impl GraphBuilder {
         }
     }
 
-    /// Returns whether each resource gets its own node. If so, the nodes are in insertion order.
+    /// Returns whether the stack is small enough to draw each resource as its own node, instead of
+    /// grouping resources. If so, the nodes are in the order in which the resources were added.
     pub(super) fn is_unfolded(&self) -> bool {
         self.is_unfolded
     }
 
-    /// Returns the id of the template path of the resource `name`.
+    /// Returns the interned id of the path by which the resource `name` is grouped; see
+    /// `template_path`. If each resource gets its own node, the path is the full name.
     pub(super) fn path(&mut self, name: &str) -> u32 {
         if self.is_unfolded {
             return self.paths.intern(name);
@@ -142,8 +148,9 @@ impl GraphBuilder {
     }
 }
 
-/// Returns the segments of a resource's template path. Group member indexes become `*`, so all
-/// members share a path.
+/// Returns the path of the nested template that contains the resource `name`. Numeric segments
+/// become `*`, so that all members of a resource group share a path: `web/3/server` yields `web`
+/// and `*`.
 pub(crate) fn template_path(name: &str) -> impl Iterator<Item = &str> {
     let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = name.split('/');
@@ -183,8 +190,9 @@ impl Graph {
         }
     }
 
-    /// Adds the dependency edges of the resources in the range `members`, which may extend past the
-    /// end.
+    /// Adds graph edges for the dependencies of a batch of resources. `members` is a range of
+    /// indexes into `self.members`, and is clamped to its length. `requires` returns a resource's
+    /// dependencies.
     pub(super) fn connect<'s>(
         &mut self,
         members: Range<usize>,

@@ -45,8 +45,9 @@ pub(super) struct StackLayout {
 struct LayoutVersion {
     revision: Revision,
     resources: u64,
-    /// The current log index, set only while a change is being applied incrementally. During that
-    /// time, any log entry can alter the graph.
+    /// The current log index while a stack change is being applied over several log entries, and
+    /// `None` otherwise. Any of those entries can alter the graph, so each must invalidate the
+    /// cached layout.
     pending_change_index: Option<u64>,
 }
 
@@ -103,8 +104,8 @@ impl StackLayout {
         let mut drifted = vec![0; self.graph.nodes.len()];
         for members in self.graph.members.chunks(READ_BATCH_SIZE) {
             replica.read(|state| {
-                // Check the stack first: querying each resource for drift doubles the rendering
-                // time.
+                // Skip the per-resource drift lookup if the stack has no drifted resources, because
+                // that lookup doubles the rendering time.
                 let has_drift = state.stack(self.stack).is_some_and(|it| it.drifted > 0);
                 for (id, node) in members {
                     if let Some(resource) = state.resource_brief(*id)
@@ -141,16 +142,20 @@ impl StackLayout {
     }
 }
 
-/// Builds the folded graph of `stack`. Each pass reads memory sequentially and copies no names,
-/// because CPU cache misses dominate at a million resources.
+/// Builds the overview graph of `stack`, grouping similar resources into a single node if the stack
+/// is large.
+///
+/// At a million resources, CPU cache misses dominate the running time. Each pass therefore reads
+/// memory sequentially and copies no names.
 fn build_graph(replica: &Replica, stack: StackId) -> Graph {
     let mut ids = ids_by_name(replica, stack);
     let mut builder = GraphBuilder::new(ids.len());
     if !builder.is_unfolded() {
         ids.sort_unstable();
     }
-    // `visible` holds each resource with its path id. `definitions` holds each digest with an index
-    // into `visible`.
+    // `visible` lists the resources to display, each with the id of its grouping path.
+    // `definitions` pairs each resource's definition digest with its index in `visible`, for
+    // looking up the resource types afterwards.
     let mut visible: Vec<(ResourceId, u32)> = Vec::with_capacity(ids.len());
     let mut definitions: Vec<(Digest, usize)> = Vec::with_capacity(ids.len());
     for batch in ids.chunks(READ_BATCH_SIZE) {

@@ -144,14 +144,14 @@ impl CachedOverview {
             Some(layout) if !layout.is_outdated(replica) => {
                 Some(render_layout(layout, replica, index))
             }
-            // The layout is outdated, but was computed too recently to recompute. Tag the overview
-            // with the layout's older log index, so that the overview is rendered again later even
-            // if the log does not advance.
+            // Reuse the outdated layout, because recomputation is rate-limited. Give the overview
+            // the layout's old log index instead of the current index. The overview then counts as
+            // stale, and is rendered again later even if no new log entry arrives.
             Some(layout) if layout.is_recent() => {
                 Some(render_layout(layout, replica, layout.index))
             }
-            // For a large stack, serve a nearly complete overview now instead of waiting for a new
-            // layout.
+            // Recomputing the layout of a large stack is slow. Serve the outdated layout once
+            // instead, provided that the layout covers nearly all current resources.
             Some(layout) if total >= large && !self.served_stale => {
                 self.served_stale = true;
                 Some(render_layout(layout, replica, layout.index))

@@ -73,7 +73,8 @@ fn transitive_reduction(nodes: usize, edges: &[(u32, u32)]) -> Vec<(u32, u32)> {
             (),
         );
     }
-    // Merging several resources into a node can create cycles. In that case, keep all edges.
+    // Transitive reduction needs an acyclic graph, but grouping several resources into a node can
+    // create cycles. In that case, skip the reduction and keep all edges.
     let Ok(order) = toposort(&graph, None) else {
         return edges.to_vec();
     };

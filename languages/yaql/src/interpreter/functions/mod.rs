@@ -369,7 +369,8 @@ impl<'c> Call<'c, '_> {
 
     /// Evaluates all arguments from position `index` onwards.
     fn rest(&mut self, index: usize) -> YaqlResult<Vec<Item>> {
-        // Each argument lookup scans all arguments for a matching name, so the cost is quadratic.
+        // Charge the evaluation budget a quadratic cost, because each call of `value` below scans
+        // all arguments for a matching name.
         let count = self.count();
         self.evaluator.charge(count * count / KEYS_PER_STEP)?;
         (index..count).map(|at| self.value(at)).collect()

@@ -481,7 +481,7 @@ pub(super) fn last_index_where(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 pub(super) fn split_where(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let evaluated = evaluate_predicate(call)?;
     let mut parts: Vec<&[(Item, bool)]> = evaluated.split(|(_, is_match)| *is_match).collect();
-    // Omit the empty part after a trailing separator.
+    // If the last item satisfies the predicate, `split` yields an empty final part. Drop that part.
     if parts.last().is_some_and(|part| part.is_empty()) {
         parts.pop();
     }

@@ -423,8 +423,9 @@ pub(super) fn regex(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 const REGEX_COMPILE_STEPS: usize = 10_000;
 
 fn compile_regex(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<Item> {
-    // This fixed cost counts only against the expression's step limit. The budget is charged the
-    // actual cost by `compile_unanchored`, which is low for a cached pattern.
+    // Count a fixed cost against this expression's step limit only. The thread's shared evaluation
+    // budget is charged separately by `compile_unanchored`, with the actual cost, which is low for
+    // a cached pattern.
     evaluator.count(REGEX_COMPILE_STEPS)?;
     let (compiled, bytes) = compile_unanchored(pattern, flags)?;
     evaluator.allocate(bytes)?;
