@@ -69,13 +69,15 @@ pub(crate) struct ObjectRecord {
     /// The baseline for drift detection: each property's value as the service reported it after the
     /// last create or update.
     pub(crate) seen: Values,
-    /// Type-specific data.
+    /// Extra data that the resource type persists between calls, such as a server's tags and the
+    /// MAC addresses of its interfaces.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(crate) own: Value,
     /// Whether the object was just imported. Cleared by the update that follows every import.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) imported: bool,
-    /// The [`restore`] requests that were performed on the object, oldest first.
+    /// The request IDs of the snapshot restores already performed on the object, oldest first.
+    /// Stored so that no restore runs twice; see [`restore`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) restores: Vec<String>,
     /// The properties of the last create or update, if the engine passed them with this call.
@@ -171,8 +173,8 @@ pub(crate) trait ResourceType: Send + Sync {
         Ok(())
     }
 
-    /// Adjusts the properties of a resource in a suspended stack, for types whose suspension is an
-    /// ordinary update.
+    /// Changes `properties` to the values that the object should have while its stack is suspended.
+    /// Overridden by types that are suspended through an ordinary property update.
     fn apply_suspension(&self, _properties: &mut Values) {}
 
     /// Updates the `changed` properties in place. The default implementation sends a single
@@ -299,7 +301,8 @@ pub(crate) trait ResourceType: Send + Sync {
         None
     }
 
-    /// Adds the values from `resource_data` that the cloud cannot report to an imported object.
+    /// Completes the state of an imported object with values that cannot be read from the cloud.
+    /// The values come from `resource_data` in the stack export.
     fn restore_exported(&self, _state: &mut ObjectState, _exported: &Values) {}
 
     /// Whether [`import_id`](Self::import_id) accepts `given` for the object with this physical id.
@@ -334,8 +337,8 @@ pub(crate) trait ResourceType: Send + Sync {
         crate::object::tag::tag_existing(call, self.descriptor(), object).await
     }
 
-    /// Returns whether the type stores the ownership tag in a field that its descriptor does not
-    /// specify.
+    /// Returns whether the type writes the ownership tag with its own code, to a field that
+    /// `TypeDescriptor::tag` does not describe.
     fn has_custom_tag(&self) -> bool {
         false
     }
@@ -350,7 +353,8 @@ pub(crate) trait ResourceType: Send + Sync {
             ));
         }
         let query = match descriptor.collection.path {
-            // Private flavors and volume types are listed only on request.
+            // `is_public=None` includes private flavors and volume types, which are omitted by
+            // default.
             "flavors" | "types" => "is_public=None",
             _ => "",
         };
@@ -436,7 +440,8 @@ pub(crate) enum Leftovers {
 pub(crate) struct Predecessor<'a> {
     pub(crate) id: &'a str,
     pub(crate) kept: &'a ObjectRecord,
-    /// The properties of its last create or update. Empty if they are unknown.
+    /// The properties with which the old object was last created or updated. Empty if they are
+    /// unknown.
     pub(crate) properties: &'a Values,
     pub(crate) attributes: Option<&'a Values>,
 }

@@ -132,7 +132,8 @@ const CHILD_TYPES: &[ChildType] = &[
         ),
         parent: ("pool", Some(Named::Pool)),
         after: &[],
-        // An address and port can occur only once in a pool.
+        // Delete a pool member before creating its replacement, because a pool cannot contain the
+        // same address and port twice.
         deletes_first: true,
     },
     ChildType {

@@ -86,8 +86,9 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Returns the reason for a replacement if the stack's configuration now selects another
-    /// location. Fails if the location differs for any other reason.
+    /// Checks whether the session is in a different cloud, region or project than the object. If
+    /// the stack's configuration asks for that move, returns the path `provider` as the reason to
+    /// replace the object. Any other mismatch is an error.
     pub(crate) async fn declared_move(&self) -> Result<Option<Vec<PropertyPath>>, Failure> {
         match self.mismatch().await? {
             None => Ok(None),
@@ -125,7 +126,8 @@ impl<'a> Operation<'a> {
         made
     }
 
-    /// Stores the location in the result of a create or update, including a tainted object.
+    /// Records the object's project, region and endpoints in the result of a create or update. Also
+    /// does so if the call failed and left a partially created object.
     pub(crate) fn applied(&self, mut result: Result<Applied, Failure>) -> Result<Applied, Failure> {
         match &mut result {
             Ok(Applied::Done(made)) => self.annotate(made),
@@ -138,7 +140,8 @@ impl<'a> Operation<'a> {
         result
     }
 
-    /// Stores the location in the result of a read.
+    /// If a read found the object, records the object's project, region and endpoints in the
+    /// returned state.
     pub(crate) fn observed(&self, mut observed: Observed) -> Observed {
         if let Observed::Present(found) = &mut observed {
             self.annotate(&mut found.made);

@@ -52,8 +52,9 @@ pub(crate) async fn objection(
         let reason = || format!("its `{field}` differs, so it is another object with the same id");
         return Ok((was.trim() != is.trim()).then(reason));
     }
-    // Also accept the tag that the object had when this instance last reported its state. An
-    // imported object keeps its previous owner's tag if the object cannot be modified.
+    // The ownership tag may name either this instance, or the owner that this instance last saw on
+    // the object. The second case covers an imported object that cannot be modified, and therefore
+    // keeps its previous owner's tag.
     let reported_owner = owner(descriptor, reported);
     Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
@@ -78,8 +79,9 @@ pub(crate) fn require_not_imported(
 ) -> Result<(), Failure> {
     let reported = last_reported(prior).and_then(|it| owner(descriptor, it));
     let is_other = |owner: &&str| *owner != call.ctx.instance_id && Some(*owner) != reported;
-    // Allow another instance's tag on a volume that is restored from a backup. The restore copies
-    // the original volume's tag, which remains if the call is interrupted.
+    // Tolerate another instance's ownership tag on a volume that is restored from a backup. Cinder
+    // copies the tag from the volume that was backed up, and an interrupted call may not have
+    // corrected the tag yet.
     let is_set = |name| properties.get(name).is_some_and(|it| *it != "");
     let may_be_restored = descriptor.collection.service == Service::Volume
         && (is_set("backup_id") || is_set("restore"));
@@ -96,9 +98,10 @@ pub(crate) fn require_not_imported(
 
 fn is_generated(descriptor: &TypeDescriptor, id: &str) -> bool {
     match descriptor.collection.service {
-        // The ID is a URL that ends with a UUID.
+        // A Barbican ID is a URL that ends with a generated UUID.
         Service::KeyManager => true,
-        // Users choose the names of containers, even if a name looks like a UUID.
+        // A Swift container's ID is its name. Users choose that name, so never treat the ID as
+        // generated, even if it looks like a UUID.
         Service::ObjectStore => false,
         _ => id.split(':').all(is_uuid),
     }

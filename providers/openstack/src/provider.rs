@@ -174,7 +174,9 @@ impl Provider for OpenStackProvider {
             return Ok(Plan::create());
         };
         let (kind, schema) = self.kind(request.type_name)?;
-        // Only Keystone can determine whether a changed configuration selects another location.
+        // The stack's cloud configuration has changed. Log in to find out whether the new values
+        // really select a different project or region, which requires a replacement. Only Keystone
+        // can resolve the values.
         if DeclaredChange::between(schema, prior.private, request.config).is_any() {
             let ctx = planning_context(request.config);
             let operation = self.begin(&ctx, request.type_name, prior).await?;
@@ -380,8 +382,9 @@ impl Provider for OpenStackProvider {
     ) -> Result<(), Failure> {
         let operation = self.begin(ctx, request.type_name, request.predecessor);
         let operation = operation.await?;
-        // Skip the handover if the resource moves to another location. The session belongs to the
-        // new location, where names resolve to different objects.
+        // Do not transfer ports or addresses if the replacement is in another cloud, region or
+        // project. The session is connected to the new location, where the old properties' names
+        // would resolve to different objects.
         if operation.declared_move().await?.is_some() {
             return Ok(());
         }

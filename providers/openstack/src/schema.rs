@@ -52,8 +52,9 @@ const CREATE_FIRST_TYPES: [&str; 4] = [
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 struct TypeEntry {
-    /// The entry whose properties and attributes this entry inherits. An entry with a name in
-    /// parentheses serves only as a base.
+    /// Name of the `types.json` entry from which this type inherits properties and attributes. An
+    /// entry whose name is in parentheses is not a resource type, and exists only to be inherited
+    /// from.
     base: Option<String>,
     properties: BTreeMap<String, Property>,
     attributes: BTreeMap<String, String>,

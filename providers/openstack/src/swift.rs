@@ -59,7 +59,8 @@ fn generated_name(call: &Call<'_>) -> String {
 /// Encodes a container or object name as a path segment.
 fn segment(name: &str) -> Result<String, Failure> {
     match name {
-        // A URL with such a segment would address the container or the account instead.
+        // Reject these names, because the resulting URL would address the enclosing container or
+        // account.
         "" | "." | ".." => Err(Failure::refused(format!(
             "the Swift name `{name}` cannot be used in a URL"
         ))),
@@ -161,7 +162,8 @@ async fn create_container(
     } else {
         let response = send(call, Method::PUT, &segment(name)?, &[]).await?;
         if response.status == StatusCode::ACCEPTED {
-            // Another client created the container after the check.
+            // 202 instead of 201 means that the container already existed. Another client created
+            // the container after the existence check above.
             return Err(exists());
         }
         response.into_body()?;
@@ -277,7 +279,8 @@ async fn purge(call: &Call<'_>, container: &str) -> Result<(), Failure> {
             has_progressed |= delete_object(call, container, name).await?;
         }
         if !has_progressed {
-            // Listings and object counts lag behind deletions.
+            // No object was left to delete, but Swift still considers the container non-empty. Wait
+            // for its listings and object counts, which lag behind deletions.
             poller.pause().await;
         }
     }

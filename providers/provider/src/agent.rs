@@ -17,7 +17,8 @@ pub const CONFIG: &str = "os_collect_config";
 /// The deployment attribute that maps each server id to the config that its agent should run.
 pub const DEPLOYMENTS: &str = "deployments";
 
-/// The attribute that a deployment has only if it runs before its server is suspended.
+/// Name of the attribute that marks a software deployment as needing to run before its server is
+/// suspended. Other deployments lack the attribute.
 pub const RUNS_ON_SUSPEND: &str = "deploy_on_suspend";
 
 /// Returns the configuration of an agent that polls the cluster at `signal_url` with `token`. The

@@ -117,8 +117,9 @@ pub struct CallContext {
     /// A token that increases with every assignment for this instance. Reads without an assignment,
     /// such as background refreshes, use 0.
     pub fencing_token: u64,
-    /// Whether the instance is bound to this host or, for a probe, whether the lost call ran here.
-    /// If so, a missing record on this host proves that the operation never started.
+    /// Whether earlier calls for this instance ran on this host. That is true for a host-bound
+    /// instance, and for a probe of an interrupted call that ran here. If a provider writes a local
+    /// record before acting, a missing record then proves that the operation never started.
     pub host_bound: bool,
     /// The stack name, for messages and human-readable object names.
     pub stack: Arc<str>,
@@ -150,8 +151,9 @@ pub struct CallContext {
 }
 
 impl CallContext {
-    /// Returns `true` if `instance_id` was issued by another cluster. Only objects with such a tag
-    /// can be orphans: an object tagged by this cluster belongs to one of its other resources.
+    /// Returns `true` if `instance_id`, taken from an object's ownership tag, was issued by another
+    /// cluster. Only then can the object have been left behind by a lost cluster. An object tagged
+    /// by this cluster belongs to another of its resources.
     pub fn is_of_another_cluster(&self, instance_id: &str) -> bool {
         let cluster = |id: &str| id.rsplit_once('-').map(|(cluster, _)| cluster.to_owned());
         cluster(instance_id) != cluster(&self.instance_id)

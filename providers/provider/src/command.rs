@@ -152,8 +152,8 @@ impl Provider for CommandProvider {
         let lost_create = request
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Create);
-        // Private data is stored only once the object is known to exist, so its presence means that
-        // the create was not lost.
+        // Do not treat the create's outcome as unknown if the instance has private data. That data
+        // is stored only once the object is known to exist.
         let lost_create = lost_create && prior.private.is_empty();
         let Some(spec) = spec else {
             if !lost_create {
@@ -173,8 +173,9 @@ impl Provider for CommandProvider {
                 because: Some(because),
             });
         }
-        // `read` cannot distinguish an interrupted create from a completed create. If the resource
-        // has an `update` command, report a difference so that the update runs.
+        // Decide whether an interrupted action counts as complete. `read` shows only that the
+        // object exists, not that `create` finished. If the resource has an `update` command,
+        // report the create as incomplete so that `update` runs.
         let as_aimed = match request.aim.map(|aim| aim.action) {
             None => true,
             Some(ActionKind::Create) => spec.update.is_none(),
@@ -254,8 +255,8 @@ impl Provider for CommandProvider {
     fn duplicate_risk(&self, _type_name: &str, properties: &Values) -> Option<String> {
         let can_read = match CommandSpec::parse(properties) {
             Ok(spec) => spec.effective_read().is_some(),
-            // Parsing fails while some property values are still unknown, so only check that `read`
-            // is set.
+            // The properties cannot be parsed while some of their values are not known yet. In that
+            // case, assume that any declared `read` command is usable.
             Err(_) => properties.contains_key("read"),
         };
         (!can_read).then(|| "it has no `read` command, so `create` will run again".to_owned())
@@ -302,8 +303,7 @@ impl Provider for CommandProvider {
         }
     }
 
-    /// Only removes expired log files. Commands do not run in the background, so no watch is
-    /// needed.
+    /// Commands leave no background process to watch, so this hook only removes expired log files.
     async fn watch(&self, host_dir: &Path, _attention: &dyn ChangeListener) {
         output::remove_expired(host_dir);
     }
@@ -317,8 +317,9 @@ impl Provider for CommandProvider {
     }
 }
 
-/// Fails unless a missing host record proves that the create never started. The record is written
-/// before the command runs, but a call that is not host-bound may have run on another host.
+/// Called when this host has no record of an interrupted create. The record is written before the
+/// command runs, so a host-bound create cannot have started. Fails for a call that is not
+/// host-bound, because its create may have run on another host.
 fn ensure_never_started(ctx: &CallContext) -> Result<(), Failure> {
     if ctx.host_bound {
         Ok(())
@@ -327,8 +328,8 @@ fn ensure_never_started(ctx: &CallContext) -> Result<(), Failure> {
     }
 }
 
-/// Returns `true` if the object found by `read` belongs to the lost create. Fails if the owner
-/// cannot be determined.
+/// Returns `true` if the object that the `read` command found was produced by this instance's
+/// interrupted `create`. Fails if the owner cannot be determined.
 fn is_ours(ctx: &CallContext, spec: &CommandSpec) -> Result<bool, Failure> {
     match determine_ownership(ctx, spec)? {
         ObjectOwnership::Ours => Ok(true),

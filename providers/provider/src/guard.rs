@@ -73,13 +73,13 @@ struct LeaseRenewal {
     lease_end: BootTime,
 }
 
-/// The outcome that the guard reports to the engine.
+/// The outcome of a command, which the guard process writes to its stdout for the engine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum GuardReport {
     /// The command did not start. `busy` is set if another guard holds the instance lock.
     NotStarted { busy: bool, message: String },
-    /// The lease expired. If `before` is set, the command never started. Otherwise the guard killed
-    /// the command.
+    /// The engine's lease expired. `before` is `true` if that happened before the command could
+    /// start, and `false` if the guard killed the running command.
     LeaseOver { before: bool },
     /// The command has terminated, and the guard has killed the rest of its process group.
     Ended {

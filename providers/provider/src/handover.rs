@@ -3,7 +3,8 @@
 
 use crate::request::{Prior, Values};
 
-/// A request about an object that is being replaced.
+/// Asks a provider to act on an object that is being replaced, for example to detach a server's
+/// ports so that the new server can use them.
 #[derive(Clone, Copy, Debug)]
 pub struct HandoverRequest<'a> {
     /// The resource type.
@@ -27,8 +28,8 @@ pub enum HandoverStep<'a> {
         /// The properties of the successor.
         successor: &'a Values,
     },
-    /// The successor was not created, or has been deleted: undo [`Release`](Self::Release). An error
-    /// is only logged.
+    /// The replacement object was not created, or has been deleted. Give the old object back the
+    /// attachments that [`Release`](Self::Release) removed. An error in this step is only logged.
     Restore,
     /// The object is about to be deleted, but the template still declares its resource. Keep any
     /// data that must survive the replacement. An error fails the delete.

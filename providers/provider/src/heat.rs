@@ -70,8 +70,8 @@ fn id_of(ctx: &CallContext, prior: Option<Prior<'_>>) -> String {
     known.map_or_else(|| physical_name(ctx), str::to_owned)
 }
 
-/// Returns the physical id for an imported resource. If the requested id is just the resource name,
-/// there is no previous id to keep, so a name is generated.
+/// Returns the physical id for an imported resource, normally the id in `request`. An id that
+/// equals the resource name means that the resource had no physical id, so a new id is generated.
 fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
     match *request.physical_id == *ctx.resource {
         true => physical_name(ctx),

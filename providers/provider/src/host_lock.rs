@@ -80,7 +80,7 @@ impl HostLock {
 
 impl Drop for HostLock {
     fn drop(&mut self) {
-        // A leftover file is harmless, because closing the file releases the lock.
+        // Ignore a failure to remove the lock file. Closing the file releases the lock anyway.
         let _ = fs::remove_file(&self.path);
     }
 }

@@ -103,8 +103,9 @@ impl HostRecord {
             if displaced == expected {
                 return Ok(());
             }
-            // Another writer replaced the record before the swap, so its newer record is now in the
-            // temporary file. Swap again to put that record back.
+            // The swap displaced unexpected content, so another writer has replaced the record in
+            // the meantime. That newer record is now in the temporary file. Swap the two files
+            // again to put it back.
             expected = std::mem::replace(&mut installed, displaced);
         }
     }

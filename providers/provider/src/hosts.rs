@@ -63,7 +63,7 @@ pub struct PluginDownload<'a> {
 pub enum DownloadOutcome {
     /// The plugin was downloaded completely.
     Whole,
-    /// No other member has the plugin.
+    /// The plugin was not downloaded, because no other cluster member has a copy.
     ByNobody,
 }
 
@@ -122,7 +122,8 @@ pub trait Hosts: Send + Sync {
     /// Returns an error if the plugin cannot be queried.
     async fn types(&self, chosen: &Value, names: &[&str]) -> Result<Arc<dyn Provider>, String>;
 
-    /// Sets the members from which missing plugins are downloaded.
+    /// Sets the handle through which this host downloads missing plugins from other cluster
+    /// members.
     fn borrow_from(&self, lenders: Arc<dyn PluginPeers>);
 
     /// Returns the newest local plugin from `source` that matches `versions`, in the format of

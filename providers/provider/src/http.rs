@@ -65,8 +65,9 @@ impl HttpSpec {
         from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
     }
 
-    /// Builds a spec from partial properties if only `body` is unknown. Such a spec can find and
-    /// delete the object, but cannot create it or check for drift.
+    /// Builds an `HttpSpec` from properties whose values are not all known. Returns `None` if any
+    /// property other than `body` is incomplete. The result can find and delete the object, but
+    /// cannot create the object or check for drift.
     fn from_partial(certain: PartialProperties<'_>) -> Option<Self> {
         if certain.left_out.iter().any(|name| name != "body") {
             return None;
@@ -101,8 +102,8 @@ impl HttpSpec {
         )
     }
 
-    /// Returns the known physical id, or else the object's URL. Returns an empty string if the
-    /// object needs a server-assigned id that is unknown.
+    /// Returns `physical_id` if known. Otherwise returns the object's URL, which serves as the id
+    /// unless the server assigns ids. If the server does, returns an empty string.
     fn id_or_url(&self, physical_id: Option<&str>) -> String {
         let place = || {
             if self.needs_id() {
@@ -166,8 +167,9 @@ fn drifted_fields(
         .unwrap_or_default()
 }
 
-/// Returns the spec for a read. Prefers the properties of the lost call, then the last applied
-/// spec, then the lost call's partial properties.
+/// Chooses the `HttpSpec` with which to read the object. Uses the first available source: the
+/// properties of the interrupted call being probed, the last applied spec, or the subset of the
+/// interrupted call's properties that is still known.
 fn spec_for_read(request: &ReadRequest<'_>) -> Result<HttpSpec, Failure> {
     let intended = request.aim.and_then(|aim| aim.properties);
     let intended = intended.map(HttpSpec::parse).transpose()?;
@@ -300,8 +302,9 @@ impl Provider for HttpProvider {
         let spec = spec_for_read(&request)?;
         let id = spec.id_or_url(prior.physical_id);
         let Some(action) = &spec.read else {
-            // Without `read`, assume that the object exists. The id is known, so a lost update or
-            // delete can be resent and will reveal the actual state.
+            // The resource has no `read` request, so assume that the object exists. Report an
+            // interrupted update or delete as incomplete. The action is then resent with the known
+            // id, and its response reveals the actual state.
             let as_aimed = request.aim.is_none();
             let object = spec.to_object(id, None, prior.attributes);
             let found = crate::request::Found {
@@ -365,7 +368,8 @@ impl Provider for HttpProvider {
             return self.read(ctx, request).await;
         }
         let spec = spec_for_read(&request)?;
-        // A lost create can only be resent if its body is known.
+        // Passing the interrupted action to `find` allows a create to be resent. Do so only if the
+        // action's properties are known, because they supply the request body.
         let known = request.aim.filter(|aim| aim.properties.is_some());
         let lost = known.map(|aim| aim.action);
         match self.find(ctx, &spec, lost).await? {

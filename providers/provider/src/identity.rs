@@ -13,10 +13,11 @@ use crate::request::{Prior, Values};
 pub enum IdScope {
     /// An id is unique among all objects of the type (per host, for host-bound types).
     Type,
-    /// The id is private to the instance, and cannot refer to another instance's object.
+    /// The id is meaningful only to this instance. An equal id in another instance never refers to
+    /// the same object.
     Instance,
-    /// Each id identifies a single object within a location. A create that returns an id held by
-    /// another instance in the same location has returned that instance's object, which is a
+    /// Within a location, each id identifies a single object, which only one instance may own. If a
+    /// create returns an id that another instance in that location already has, the two instances
     /// conflict.
     Exclusive {
         /// The location that issues the ids, such as a REST collection.
@@ -24,13 +25,15 @@ pub enum IdScope {
         /// The account within the location; empty matches every account.
         account: String,
     },
-    /// Ids are free text, so equal ids never conflict. Instances with the same id and scope would
-    /// send identical delete calls, so only the last of them to be deleted sends the call.
+    /// Ids are arbitrary text, and several instances may have the same id without a conflict. If
+    /// their `location` and `account` match too, their delete calls would be identical. The call is
+    /// then sent only when the last of those instances is deleted.
     Shared {
-        /// The inputs that are known to determine which object a delete call removes.
+        /// The inputs that, together with the id, determine which object a delete call removes. An
+        /// example is the text of a `delete` command.
         location: String,
-        /// Further inputs that may affect which object is removed. An empty string matches every
-        /// account.
+        /// Other inputs that might affect which object a delete call removes, such as a command's
+        /// working directory. An empty string matches any other value of this field.
         account: String,
     },
 }
@@ -40,7 +43,8 @@ pub enum IdScope {
 pub struct IdScopeRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// The instance. Before a create has succeeded, only the properties are known.
+    /// The stored state of the instance. Until a create has succeeded, this state contains only the
+    /// properties.
     pub instance: Prior<'a>,
     /// The stack's name.
     pub stack: &'a str,
@@ -69,7 +73,7 @@ pub struct Occupant {
 }
 
 impl Occupant {
-    /// Creates an occupant without an ownership tag.
+    /// Describes an existing object that has no ownership tag.
     pub fn untagged(physical_id: String) -> Self {
         Self {
             physical_id,

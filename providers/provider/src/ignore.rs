@@ -85,7 +85,8 @@ fn segments(pointer: &str) -> Vec<String> {
         .collect()
 }
 
-/// Copies the value at `rest` within `source` to the same place within the entry `key` of `target`.
+/// Copies a nested value from `source` into `target[key]`. `rest` is the path to the value within
+/// both. If `rest` is empty, the whole entry is replaced, or removed if `source` is `None`.
 fn copy_entry(source: Option<&Value>, target: &mut Values, key: &str, rest: &[String]) {
     if rest.is_empty() {
         match source {
@@ -131,14 +132,16 @@ pub struct AcceptRequest<'a> {
     pub type_name: &'a str,
     /// The stored state of the instance.
     pub prior: Prior<'a>,
-    /// The desired properties, which have the newest settings for reaching the object.
+    /// The properties in the current template. Use these to connect to the object, because the
+    /// stored credentials or other settings may be outdated.
     pub properties: &'a Values,
     /// The ignored paths.
     pub paths: &'a IgnoredPaths,
 }
 
 impl<'a> AcceptRequest<'a> {
-    /// Returns the last applied properties, or the desired properties after an import.
+    /// Returns the last applied properties. A newly imported object has none, so its desired
+    /// properties are returned instead.
     pub fn applied(&self) -> &'a Values {
         self.prior.properties.unwrap_or(self.properties)
     }
@@ -150,7 +153,7 @@ impl<'a> AcceptRequest<'a> {
 pub struct Accepted {
     /// The [applied](AcceptRequest::applied) properties, with current values at the ignored paths.
     pub properties: Values,
-    /// The private data that corresponds to `properties`.
+    /// The provider's private state for the instance, updated as if `properties` had been applied.
     pub private: Bytes,
 }
 

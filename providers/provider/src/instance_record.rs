@@ -71,7 +71,7 @@ impl InstanceRecords {
     /// Encrypts the instance's record if it was written before a key was configured. Other records
     /// are left alone, because other clusters on this host may use different keys or no key.
     pub(crate) fn seal_plaintext(self, ctx: &CallContext) {
-        // On failure, the next call retries.
+        // Ignore errors. The next provider call tries to encrypt the record again.
         let _ = self.record(ctx, &ctx.instance_id).seal(&ctx.seals);
     }
 

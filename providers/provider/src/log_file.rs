@@ -113,7 +113,7 @@ impl LogFile {
 
     pub(crate) fn remove(&self) {
         for file in [self.path.clone(), DiscardedBytes::path(&self.path)] {
-            // If the removal fails, the file is cleaned up when it expires.
+            // Ignore errors. A leftover file is removed later, when old logs expire.
             let _ = fs::remove_file(file);
         }
     }
@@ -154,7 +154,8 @@ impl LogFile {
         if to_whole_line || is_cut_off {
             let whole = bytes.iter().rposition(|byte| *byte == b'\n');
             let whole = whole.map_or(0, |newline| newline + 1);
-            // A line longer than `max` is returned in several chunks.
+            // Drop the incomplete last line, unless that line fills the whole chunk. A line longer
+            // than `max` has to be returned in pieces.
             if whole > 0 || (bytes.len() as u64) < max {
                 end -= (bytes.len() - whole) as u64;
                 bytes.truncate(whole);
@@ -323,11 +324,13 @@ mod tests {
                 }
             }
             assert!(read == 30_000 && cuts > 1, "{read} lines, {cuts} cuts");
-            // A reader that fell behind gets the gap marker and no partial line.
+            // Offset 5 has been truncated away. Reading from that offset returns `GAP_MARKER`,
+            // followed by whole lines only.
             let late = log.read_chunk(Some(5), 1_000, true).unwrap().unwrap();
             let rest = late.text.strip_prefix(GAP_MARKER).unwrap();
             assert!(rest.lines().all(|line| line.len() == 100), "{rest}");
-            // An incomplete line is held back only if whole lines are requested.
+            // Output without a final newline is withheld if the reader asks for whole lines, and
+            // returned otherwise.
             writer.append(b"half of a");
             let next = |whole| log.read_chunk(Some(at), 1_000, whole).unwrap().unwrap();
             assert_eq!((next(true).text.as_str(), next(true).end), ("", at));

@@ -39,8 +39,9 @@ pub fn message(parts: &[Part]) -> String {
     if encoded.len() <= MAX_BYTES {
         return encoded;
     }
-    // The base64 form is too large for Nova, so fall back to unencoded parts. No server could have
-    // been created with the oversized form, so this changes no existing user data.
+    // With base64-encoded parts, the message exceeds Nova's size limit, so leave parts unencoded
+    // where possible. This fallback cannot change the user data of an existing server, because Nova
+    // would have rejected the oversized message.
     render(parts, true)
 }
 

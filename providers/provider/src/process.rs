@@ -130,8 +130,8 @@ fn schema() -> TypeSchema {
     schema.scope = Scope::HostBound;
     schema.stateful = false;
     schema.may_share_name = true;
-    // The supervisor keeps running if a call is cancelled, and the next call picks up the current
-    // state.
+    // Cancelling a call is safe, because a separate supervisor manages the process and keeps
+    // running. The next call continues from the supervisor's current state.
     schema.cancels_safely = true;
     schema.capabilities = Capabilities {
         honours_keys: When::Always,
@@ -253,7 +253,7 @@ fn verify_responder(
     let ran = started.and_then(|started| started.elapsed().ok());
     let timeout_elapsed = ran.is_some_and(|ran| ran >= health.timeout);
     history.accept_success(from, timeout_elapsed)?;
-    // If the write fails, the next health check repeats the verification.
+    // Ignore a write error. The next health check then verifies again which process is responding.
     let _ = record.write_health_history(&history);
     Ok(())
 }
@@ -274,8 +274,8 @@ impl ProcessProvider {
         record: &ProcessRecord,
         spec: &ProcessSpec,
     ) -> Result<SupervisorState, Failure> {
-        // Fail early if the namespace's Unix user is unavailable. Otherwise, a running process
-        // could be stopped and then fail to start again.
+        // Check that the namespace's Unix user is available before touching the process. Otherwise,
+        // a restart could stop a running process and then be unable to start a new process.
         Sandbox::current().user()?;
         if has_supervisor(record)? {
             if matches_spec(record, spec)? {
@@ -437,7 +437,8 @@ impl Provider for ProcessProvider {
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let record = ProcessRecord::of(ctx);
-        // On failure, the next read retries.
+        // Encrypt any data that was written before a key was configured. Ignore errors, because the
+        // next read tries again.
         let _ = record.seal_plaintext();
         let prior = request.prior;
         let intended = request.aim.and_then(|aim| aim.properties);
@@ -469,7 +470,8 @@ impl Provider for ProcessProvider {
             return Ok(Observed::present(object, differences));
         };
         if !is_supervised {
-            // Report drift instead of absence, so that a repair kills the leftover processes.
+            // The supervisor is dead, but some of its processes are still running. Report drift
+            // instead of absence, so that the repair kills those processes.
             differ("supervisor", "alive".into(), "killed".into());
             let object = spec.to_object(id_of(ctx, prior), &record.state());
             return Ok(Observed::present(object, differences));

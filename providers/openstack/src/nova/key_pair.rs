@@ -43,7 +43,7 @@ const PAIR: TypeDescriptor = TypeDescriptor {
     attributes: &[],
 };
 
-/// First Nova microversions that accept a key pair's `type` and `user_id`, respectively.
+/// Nova accepts a key pair's `type` from microversion 2.2, and its `user_id` from 2.10.
 const KEY_TYPE_VERSION: &str = "2.2";
 const USER_ID_VERSION: &str = "2.10";
 
@@ -108,8 +108,9 @@ impl KeyPair {
         if !is_own && response.status == StatusCode::FORBIDDEN {
             return Ok(Lookup::Hidden);
         }
-        // Nova may ignore `user_id` and search the caller's pairs instead. Its error message
-        // reveals which user it searched.
+        // A 404 proves absence only if Nova searched the owner's key pairs. Nova may ignore
+        // `user_id` and search the caller's pairs instead, so check that the error message names
+        // the owner.
         let searched_owner = is_own || user.is_some_and(|user| response.message().contains(user));
         let Some(mut body) = response.into_optional_body()? else {
             return Ok(match searched_owner {
@@ -249,7 +250,8 @@ impl ResourceType for KeyPair {
         let pair = match self.lookup(call, id).await? {
             Lookup::Found(pair) => pair,
             Lookup::Absent => return Ok(None),
-            // Key pairs are immutable, so the stored copy is accurate while the pair exists.
+            // This user cannot see the owner's key pair, so return the stored copy. Key pairs are
+            // immutable, so the copy is accurate as long as the pair exists.
             Lookup::Hidden => self.last_reported.clone().ok_or_else(|| self.hidden(id))?,
         };
         Ok(Some(with_physical_id(pair, id)))
@@ -348,7 +350,8 @@ impl ResourceType for KeyPair {
         given: &str,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Heat exports only the name, even if the key pair belongs to another user.
+        // Heat exports only the key pair's name, even if the pair belongs to another user. If
+        // `given` is the declared name, build the full ID, including the user, from the properties.
         let declared = id_of(call, properties).await?;
         let is_declared = given == text(properties, "name");
         Ok(Some(if is_declared {

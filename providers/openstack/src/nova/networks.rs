@@ -33,7 +33,8 @@ const INTERFACE_TAG_VERSION: &str = "2.42";
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct NetworkSetup {
     pub(super) version: Option<&'static str>,
-    /// Whether the request uses implicit ports.
+    /// Whether the create request uses ports that Anneal created for this server. Those ports must
+    /// be deleted if Nova rejects the request.
     pub(super) has_implicit_ports: bool,
 }
 
@@ -262,12 +263,14 @@ async fn ensure_implicit_port(
     id(&port["port"]).map(str::to_owned)
 }
 
-/// Deletes the implicit ports after Nova rejected the server.
+/// Deletes the ports that Anneal created for a server, after Nova has rejected the request to
+/// create that server.
 pub(super) async fn abandon(call: &Call<'_>, setup: NetworkSetup) {
     if setup.has_implicit_ports
         && let Err(failure) = delete_ports(call).await
     {
-        // The next attempt or probe finds the ports again by their tag.
+        // Only log the error. The ports are not leaked, because the next create attempt or probe
+        // finds them by their ownership tag.
         tracing::warn!(%failure, "failed to delete the implicit ports of a server that was not created");
     }
 }

@@ -22,8 +22,9 @@ use crate::object::{Call, ObjectRecord};
 
 const EXTRA: &str = "port_extra_properties";
 
-/// Returns the tagged and imported implicit ports, which are deleted together with their
-/// interfaces.
+/// Returns the ports that belong to this server instead of to a port resource: those with the
+/// server's ownership tag, and those imported with the server. Such a port is deleted when its
+/// interface is removed.
 pub(super) async fn implicit_ports(
     call: &Call<'_>,
     record: &ObjectRecord,
@@ -56,7 +57,8 @@ struct Previous<'a> {
 }
 
 impl Previous<'_> {
-    /// Returns the implicit port of an interface, or `None` if Nova created the port.
+    /// Returns the interface's port if Anneal created or imported that port as part of the server.
+    /// Returns `None` otherwise, for example if Nova created the port.
     fn port(&self, interface: &Value) -> Option<&Value> {
         let mut ports = self.implicit.iter();
         let port = ports.find(|port| port["id"] == interface["port_id"])?;
@@ -72,7 +74,9 @@ impl Previous<'_> {
         self.kept.own[super::import::PORTS_KEY].get(port["id"].as_str()?)
     }
 
-    /// Whether Nova created the interface's port for one of the previous entries.
+    /// Whether Nova itself created the interface's port. That is the case if the previous template
+    /// declared the interface without naming a port. `explicit` holds the IDs of the ports that the
+    /// template named.
     fn is_created_by_nova(&self, interface: &Value, explicit: &[Value]) -> bool {
         let declared = self.kept.own["interfaces"].as_array();
         self.kept.previous.is_some()
@@ -80,22 +84,23 @@ impl Previous<'_> {
             && !explicit.contains(&interface["port_id"])
     }
 
-    /// The `port_extra_properties` that were applied to an implicit port.
+    /// Returns the `port_extra_properties` that were last applied to `port`, which Anneal created
+    /// or imported as part of the server.
     fn extra(&self, port: &Value) -> Value {
         let is_match = |name: &Option<String>| name.as_deref() == port["name"].as_str();
         match (self.names.iter().position(is_match), self.imported(port)) {
             (Some(index), _) => self.entries[index].get(EXTRA).cloned().unwrap_or_default(),
             (None, Some(extra)) => extra.clone(),
-            // The port's previous `port_extra_properties` are unknown. Assume that the two most
-            // important keys were set, so that the update clears them if they are no longer
-            // declared.
+            // The port's previous `port_extra_properties` are unknown. Assume that
+            // `allowed_address_pairs` and `qos_policy`, the most important keys, were set. The
+            // update then clears them unless the template declares them.
             (None, None) => json!({ "allowed_address_pairs": [], "qos_policy": "" }),
         }
     }
 }
 
-/// Updates existing ports to match their changed entries. Ports that cannot be reused release their
-/// addresses.
+/// Updates the server's own ports in place to match their changed entries in the `networks`
+/// property. A port that cannot be reused gives up its IP addresses.
 pub(super) async fn update(
     call: &Call<'_>,
     server: &str,
@@ -118,7 +123,7 @@ pub(super) async fn update(
         |it: &Value| previous.port(it).is_some() || previous.is_created_by_nova(it, &explicit);
 
     let mut matching = Matching::new(&selectors, attached);
-    // Unchanged entries keep their interfaces.
+    // First, pair each unchanged entry of `networks` with the interface that the entry already has.
     matching.assign(|index, it| match &names[index] {
         Some(name) => previous.is_named(it, Some(name)),
         None if !selectors[index].port.is_null() => true,
@@ -208,7 +213,8 @@ async fn changed_fields(
             body.entry(field).or_insert(default);
         }
     }
-    // Neutron rejects some fields on a bound port even if their value stays the same.
+    // Send only the fields that differ from the port's current values. On a bound port, Neutron
+    // rejects some fields even if their value is unchanged.
     body.retain(|field, value| match port.get(field) {
         Some(found) if field == "fixed_ips" => *found != *value,
         Some(found) => !satisfies(field, value, found),

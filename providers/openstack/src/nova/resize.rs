@@ -65,7 +65,8 @@ pub(super) fn needs_rebuild(properties: &Values, changed: &BTreeSet<String>) -> 
             && policy(properties, "user_data_update_policy") == "REBUILD")
 }
 
-/// Returns `properties` with `image` set to the snapshot's image, if they request a restore.
+/// Returns a copy of `properties`. If the `restore` property is set, the copy's `image` is the
+/// snapshot image to restore from.
 pub(super) fn with_restored_image(properties: &Values) -> Values {
     let mut restored = properties.clone();
     restored.extend(restore::source(properties).map(|image| ("image".to_owned(), image.clone())));

@@ -77,7 +77,8 @@ impl Selector {
         !(self.port.is_null() && self.fixed_ip.is_null() && self.mac_address.is_null())
     }
 
-    /// Whether the interface holds the port or an address that this entry names.
+    /// Whether `interface` already uses the port, fixed IP or MAC address that this `networks`
+    /// entry requests.
     pub(super) fn is_blocked_by(&self, interface: &Value) -> bool {
         if !self.port.is_null() {
             return interface["port_id"] == self.port;

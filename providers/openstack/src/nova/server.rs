@@ -39,7 +39,8 @@ const SERVER: TypeDescriptor = TypeDescriptor {
     tag: TagLocation::Metadata,
     status: Some(Status {
         field: "status",
-        // A server that an operator stopped or paused still matches its template.
+        // States other than `ACTIVE` count as ready too, because a server that an operator stopped
+        // or paused still matches its template.
         ready: &[
             "ACTIVE",
             "SHUTOFF",
@@ -173,7 +174,8 @@ impl ResourceType for Server {
         }
         let created = created?;
         let server = created["server"]["id"].as_str().unwrap_or_default();
-        // The create response contains little more than the ID.
+        // Nova's create response contains little more than the ID, so build a minimal server object
+        // here. Include the list of existing volumes to protect if the build fails.
         let type_data = termination::record(properties);
         Ok(json!({ "id": server, "status": "BUILD", TYPE_DATA: type_data }))
     }
@@ -210,7 +212,8 @@ impl ResourceType for Server {
         changed: &BTreeSet<String>,
         before: Option<&ObjectRecord>,
     ) -> Result<Option<Value>, Failure> {
-        // An earlier attempt may have ended between a resize and its confirmation.
+        // Confirm a pending resize to the declared flavor. An earlier attempt may have been
+        // interrupted after resizing the server but before confirming.
         if object["status"] == "VERIFY_RESIZE"
             && resize::has_flavor(call, object, properties).await?
         {
@@ -230,7 +233,8 @@ impl ResourceType for Server {
         }
         let declared = match before {
             Some(before) => Some(interfaces::change(call, object, properties, before).await?),
-            // A new server already has the declared interfaces.
+            // The server was just created, and the create request has already attached its
+            // interfaces.
             None => None,
         };
         let has_floating_ips =
@@ -377,7 +381,8 @@ impl ResourceType for Server {
         properties: &Values,
         before: Option<&ObjectRecord>,
     ) -> Value {
-        // Implicit ports of entries that are no longer declared may still exist.
+        // Once Anneal has created ports for this server, keep the `ports` flag set. Those ports may
+        // still exist after their entries are removed from `networks`.
         let had_ports = before.is_some_and(|record| record.own["ports"] == true);
         let mut type_data = json!({
             "ports": had_ports || networks::has_implicit_ports(properties),
@@ -402,7 +407,8 @@ impl ResourceType for Server {
         record: &ObjectRecord,
     ) -> Result<Values, Failure> {
         let mut values = attributes(&SERVER, object);
-        // Nova omits the tags at the microversion that servers are read with.
+        // Use the stored tags. Servers are read with Nova's base API microversion, whose response
+        // has no tags.
         values.insert("tags".to_owned(), record.own["tags"].clone());
         addresses::add_attributes(call, object, &mut values).await?;
         for (name, empty) in [

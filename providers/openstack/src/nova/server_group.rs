@@ -91,8 +91,9 @@ impl ResourceType for ServerGroup {
         if let Err(failure) = &created
             && failure.verdict == FailureEffect::Unknown
         {
-            // The create may have succeeded. If exactly one matching group has appeared since the
-            // request was sent, assume that the request created that group.
+            // The request's outcome is unknown, and server groups have no ownership tag to search
+            // for. List the matching groups again. If exactly one is new, assume that this request
+            // created that group.
             let now = candidate_ids(call, properties).await?;
             if let [only] = &now
                 .iter()
@@ -133,7 +134,8 @@ impl ResourceType for ServerGroup {
     }
 
     async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
-        // This listing is paged by offset, and rejects a marker.
+        // Use `list` with a high limit instead of `list_all`. Nova pages server groups by offset,
+        // and rejects the `marker` parameter.
         let groups = call.cloud.list(&GROUP.collection, "limit=1000").await?;
         Ok(Leftovers::Candidates(groups))
     }

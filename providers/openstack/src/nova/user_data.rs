@@ -90,8 +90,8 @@ fn parts(text: &str) -> Vec<Part> {
     }
 }
 
-/// Returns whether `text` is a multipart message. A script that merely prints such a message starts
-/// with `#`.
+/// Returns whether `text` is a MIME multipart message. Text that starts with `#` is a script, even
+/// if the script contains such a message.
 fn is_multipart(text: &str) -> bool {
     !text.trim_start().starts_with('#') && raw_parts(text).is_some()
 }

@@ -71,7 +71,8 @@ pub(crate) async fn by_fields<T: ResourceType + ?Sized>(
         if let Some(found) = object.get(field) {
             return mismatch(field, desired, &kind.descriptor().tag.strip(field, found));
         }
-        // Octavia accepts `pool_id`, and reports `pools: [{id}]`.
+        // The object lacks this field, so try the plural form. For example, Octavia takes `pool_id`
+        // in requests but returns `pools: [{id}]`.
         let parents = object.get(format!("{}s", field.strip_suffix("_id")?))?;
         let parents = parents.as_array().filter(|parents| !parents.is_empty())?;
         let is_parent = parents.iter().any(|parent| parent["id"] == *desired);

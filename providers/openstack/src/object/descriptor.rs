@@ -211,7 +211,8 @@ pub(crate) fn cleared_fields(
                 Conversion::Value | Conversion::IdOf(_) if kinds.contains(&Kind::List) => json!([]),
                 Conversion::Value if kinds.contains(&Kind::Map) => json!({}),
                 Conversion::IdOf(_) | Conversion::EmptyIsNull => Value::Null,
-                // These fields have no empty value, so they keep their current value.
+                // No empty value exists that would clear such a field (a number, for example). Omit
+                // the field, so the object keeps its current value.
                 Conversion::Value | Conversion::Entries | Conversion::Custom => return None,
             };
             Some((to.to_owned(), empty))
@@ -267,7 +268,8 @@ pub(crate) fn set_name_and_tag(
     if call.schema.property("name").is_some() {
         set_name(call, properties, body);
     }
-    // Start from the declared value of the field, so that the tag is added to that value.
+    // The ownership tag shares a field, such as `description`, with a template property. Copy the
+    // template's value into the request first, so that the field gets both that value and the tag.
     if let Some(field) = descriptor.tag.field()
         && !body.contains_key(field)
         && let Some(declared) = properties.get(field)

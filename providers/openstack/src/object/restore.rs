@@ -17,7 +17,8 @@ pub(crate) const PROPERTY: &str = "restore";
 /// revisions can be rolled back to, so the list can be bounded.
 const MAX_REMEMBERED: usize = 32;
 
-/// Returns the property's schema. `copy` names the kind of object that holds the data.
+/// Returns the schema of the `restore` property. `copy` is the word that the descriptions use for
+/// the source of the data, such as "backup" or "image".
 pub(crate) fn schema(copy: &str) -> PropertySchema {
     let key = |name, text: &str| PropertySchema::new(name, &[Kind::String], text).required();
     let description = format!(
@@ -38,7 +39,8 @@ pub(crate) fn source(properties: &Values) -> Option<&Value> {
     properties.get(PROPERTY)?.get("from")
 }
 
-/// Returns the declared request, unless `record` shows that the request was already performed.
+/// Returns the request ID in the `restore` property if that restore still has to run. Returns
+/// `None` if the property is unset, or if `record` lists the ID as already performed.
 pub(crate) fn pending<'a>(
     properties: &'a Values,
     record: Option<&ObjectRecord>,

@@ -32,8 +32,9 @@ pub(crate) struct Status {
 /// failed.
 const DELETE_ERROR_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// How long a wait may rely on the listing of a [`Transition`] before reading the object anyway. The
-/// limit guards against a cloud that ignores the listing's filter.
+/// Maximum time between direct reads of a server that is building or being deleted. In between,
+/// polling uses a cheaper filtered listing (see [`Transition`]). A cloud that ignores the filter
+/// would list the server forever, hence this limit.
 const MAX_TIME_WITHOUT_READ: Duration = Duration::from_secs(30);
 
 /// The provisioning stage of an object.
@@ -131,7 +132,8 @@ impl Status {
                         return Err(Failure::unknown_outcome(FailureClass::Transient, message));
                     }
                     was_detaching |= status == "detaching";
-                    // A failed server stays in `ERROR` until its deletion finishes.
+                    // `ERROR` does not always mean that the deletion failed. A server that was
+                    // already in `ERROR` keeps that status while being deleted.
                     let is_deleting = object["OS-EXT-STS:task_state"] == "deleting"
                         || (status == "ERROR" && !poller.has_lasted(DELETE_ERROR_GRACE_PERIOD));
                     if status.to_lowercase().starts_with("error") && !is_deleting {

@@ -90,7 +90,8 @@ impl TagLocation {
         }
     }
 
-    /// Returns the value of `field` without the ownership tag.
+    /// Returns `value`, the content of the object's field `field`, with the ownership tag removed.
+    /// Values of fields that do not hold the tag are returned unchanged.
     pub(crate) fn strip(self, field: &str, value: &Value) -> Value {
         match (self, field, value) {
             (Self::Description, "description", Value::String(text)) => strip_tag(text).into(),
@@ -166,7 +167,8 @@ fn probe_query(
     let generated = physical_name(call.ctx);
     let collection = descriptor.collection;
     match (collection.service, collection.path, descriptor.tag) {
-        // These listings cannot filter by name, and omit private objects by default.
+        // Flavors and volume types cannot be filtered by name, so list all of them.
+        // `is_public=None` includes the private entries, which are omitted by default.
         (_, "flavors" | "types", _) => certain("is_public", "None"),
         (Service::Network, _, TagLocation::Description) if is_undeclared("description") => {
             let tag = format_tag(call.ctx);
@@ -264,7 +266,8 @@ pub(crate) async fn tag_existing(
     let path = collection.object_path(crate::object::descriptor::id(object)?);
     let mut body = Values::new();
     match descriptor.tag {
-        // These types have no tag field, and an existing object must keep its name.
+        // Leave the object untagged. These types have no field for an ownership tag, and using a
+        // generated name as the tag would rename the existing object.
         TagLocation::Name | TagLocation::UniqueFields(_) | TagLocation::None => return Ok(()),
         TagLocation::Description => {
             let description = descriptor.tag.strip("description", &object["description"]);
@@ -281,7 +284,8 @@ pub(crate) async fn tag_existing(
         TagLocation::Metadata => {
             descriptor.tag.add_to(call.ctx, &mut body);
             let body = Value::Object(body);
-            // `POST` merges into the existing metadata.
+            // Sending only the ownership tag is safe, because `POST` keeps the object's other
+            // metadata keys.
             let request =
                 ServiceRequest::post(collection.service, format!("{path}/metadata"), &body);
             call.send(request).await?;

@@ -152,7 +152,8 @@ impl ResourceType for Container {
         if !headers.is_empty() {
             super::set_headers(call, name, &headers).await?;
         }
-        // Other containers may rely on account metadata, so entries are never removed.
+        // Only add or overwrite account metadata, and never remove an entry. The account is shared,
+        // so other containers may rely on its metadata.
         let account = meta_headers(properties, ACCOUNT_META);
         if changed.contains(ACCOUNT_META) && !account.is_empty() {
             let response = super::send(call, Method::POST, "", &account).await?;

@@ -22,13 +22,15 @@ use crate::object::{Call, Leftovers, ObjectRecord, ResourceType, TYPE_DATA};
 const DESCRIPTOR: TypeDescriptor =
     TypeDescriptor::plain("OS::Heat::SwiftSignal", CONTAINERS, TagLocation::None);
 
-/// The engine's limit for a call, which exceeds the largest `timeout` of twelve hours.
+/// How long the engine lets a call for this type run. The call blocks while waiting for signals, so
+/// this limit must exceed the maximum of the `timeout` property, twelve hours.
 const CALL_TIMEOUT: Duration = Duration::from_secs(13 * 60 * 60);
 
 /// Maximum total size of a handle's signals, because their data is stored in replicated state.
 const SIGNALS_MAX_BYTES: u64 = 16 * 1024 * 1024;
 
-/// The initial content of a handle that Heat created.
+/// The body that Heat writes to a handle's Swift object when creating the handle. An upload with
+/// this body is not a signal.
 const PLACEHOLDER: &[u8] = b"in progress";
 
 const SUCCESS: &str = "SUCCESS";
@@ -50,7 +52,8 @@ struct SignalReader {
 }
 
 impl SignalReader {
-    /// Requests go to the session's account, never to the host in the `handle` property.
+    /// Creates a reader for the Swift URL in the `handle` property, which must name the session's
+    /// own account. The URL's host is ignored: requests always go to the session's Swift endpoint.
     fn new(call: &Call<'_>, properties: &Values) -> Result<Self, Failure> {
         let account = super::account_url(call)?;
         let url = properties.get("handle").and_then(Value::as_str);
@@ -111,7 +114,8 @@ impl SignalReader {
                     etag.map_or(checksum, |it| it.trim_start_matches("W/").trim_matches('"'));
                 self.bodies.insert(etag.to_owned(), response.bytes.clone());
             }
-            // The body is missing if another upload has replaced the object since the listing.
+            // Skip a signal whose body is not cached under the listed checksum. This happens if a
+            // newer upload replaced the object between the listing and the download.
             bodies.extend(self.bodies.get(checksum).cloned());
         }
         parse(&bodies)
@@ -157,7 +161,8 @@ fn require_success(signals: &[ReceivedSignal]) -> Result<(), Failure> {
     }))
 }
 
-/// Returns the type data, which holds the value of the `data` attribute.
+/// Builds the JSON to persist once the wait has ended. Its `data` field becomes the `data`
+/// attribute: a JSON string that maps each signal's ID to that signal's data.
 fn type_data(signals: Vec<ReceivedSignal>) -> Value {
     let data: Values = signals.into_iter().map(|it| (it.id, it.data)).collect();
     json!({ "data": Value::Object(data).to_string() })

@@ -22,12 +22,14 @@ const DESCRIPTOR: TypeDescriptor = TypeDescriptor::plain(
 
 const KEY_HEADER: &str = "x-container-meta-temp-url-key";
 
-/// The name of the signal URL among the attributes, the type data and Heat's `resource_data`.
+/// The key under which the signal URL appears in the resource's attributes, in `ObjectRecord::own`,
+/// and in the `resource_data` of a Heat stack export.
 const ENDPOINT: &str = "endpoint";
 
 pub(super) struct SignalHandle;
 
-/// Returns Heat's `resource_data` if `private` is the record of a handle.
+/// Returns the signal URL in the `resource_data` format of a Heat stack export. Returns `None`
+/// unless `private` is the private data of a Swift signal handle.
 pub(crate) fn resource_data(private: &[u8]) -> Option<Value> {
     let record = ObjectRecord::from_bytes(private)?;
     Some(json!({ ENDPOINT: record.own[ENDPOINT].as_str()? }))
@@ -41,7 +43,8 @@ fn attributes(endpoint: &str) -> Values {
     Values::from_iter(pairs)
 }
 
-/// Adds the signal URL to a handle's own container.
+/// Computes the signed URL to which signals are uploaded, and adds the URL to the JSON of the
+/// handle's container. Does nothing if the container has no temporary URL key.
 fn with_endpoint(call: &Call<'_>, mut container: Value) -> Result<Value, Failure> {
     if let Some(key) = container[PRIVATE_HEADERS][KEY_HEADER].as_str() {
         let name = id(&container)?;
@@ -85,7 +88,8 @@ impl ResourceType for SignalHandle {
             return super::purge(call, id).await;
         };
         while super::delete_object(call, container, object).await? {}
-        // The container remains until the stack's last handle is deleted.
+        // This handle was adopted from Heat, which uses the same container for all handles of a
+        // stack. Delete the container only once no other handle has objects in it.
         super::delete_if_empty(call, container).await.map(drop)
     }
 
@@ -154,7 +158,8 @@ impl ResourceType for SignalHandle {
         given: &str,
         _properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Deleting a handle purges its container, so never import an ordinary container.
+        // Accept the ID only if it refers to a signal handle. If an ordinary container were
+        // imported as a handle, deleting the resource would destroy the container's objects.
         let handle = self.read(call, given).await?;
         let is_handle = |it: &Value| {
             given.contains('/') || (it["x-versions-location"] == given && !it[TYPE_DATA].is_null())

@@ -39,7 +39,8 @@ async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
     let properties = json!({ "name": "key", "public_key": PUBLIC_KEY });
     let bobs_own = bob.create("own", KEY_PAIR, properties).await;
     assert_untouched().await;
-    // Nova's default policy refuses the request.
+    // Repeat the check with a 403, which is how a real Nova's default policy responds to a request
+    // for another user's key pair.
     fake.fault(Fault::on("compute", "*", "/os-keypairs/").refused(403));
     assert_untouched().await;
     fake.clear_faults();

@@ -103,7 +103,8 @@ async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
         front.take_exchanges();
         create_many(&others, "crowd", kind, CROWD).await;
 
-        // Waiting for four objects and deleting them returns no other object.
+        // While four objects are created and deleted, the list requests that poll them must return
+        // only those four, and none of the project's other objects.
         let four = create_many(&engine, "four", kind, 4).await;
         delete_all(&engine, &four).await;
         let exchanges = front.take_exchanges();
@@ -113,13 +114,15 @@ async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
             assert!(is_awaited, "{object}");
         }
 
-        // A larger batch of recent objects shares a short listing.
+        // Reading 12 recently created objects takes a single list request, limited to the newest 24
+        // objects.
         let new = create_many(&engine, "new", kind, 12).await;
         front.take_exchanges();
         read_all(&engine, &new).await;
         assert_eq!(cost(&front, collection), (1, 24), "{collection}");
 
-        // Objects beyond that listing are read individually.
+        // The 12 old objects are not among the newest 24 that the list request returns, so each
+        // needs its own request.
         read_all(&engine, &old).await;
         assert_eq!(cost(&front, collection), (13, 36), "{collection}");
     }
@@ -159,7 +162,8 @@ async fn empty_listing_does_not_end_the_wait_for_a_server() {
     let Some((engine, fake)) = Engine::on(&cloud) else {
         return;
     };
-    // Nova omits the servers of an unreachable cell from its listings.
+    // Return an empty server list although the server exists, as Nova does when the server's cell
+    // is unreachable.
     fake.fault(Fault::on("compute", "GET", "/servers$").responds(200, json!({ "servers": [] })));
     let [(_, type_name, properties), _] = polled_types();
     let server = [engine.create("vm", type_name, properties).await];
@@ -221,8 +225,9 @@ async fn probe_after_a_lost_create_does_not_list_the_project() {
         assert_eq!(cost(&front, collection).1, 1, "{collection}");
         let found = engine.find("never-created", type_name, &properties).await;
         assert_eq!(found, Ok(None));
-        // A floating IP's description contains the resource's name, which may have changed, so
-        // only a full listing proves that the address was never created.
+        // Proving absence should take a single filtered request that returns no objects. Floating
+        // IPs also need a full listing: their filter contains the resource's name, which may have
+        // changed since the create.
         let cost = cost(&front, collection);
         assert!(
             cost == (1, 0) || collection == "floatingips",

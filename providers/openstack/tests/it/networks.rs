@@ -235,7 +235,7 @@ async fn description_and_ownership_tag_survive_updates() {
 async fn dns_name_change_keeps_floating_ip() {
     let cloud = Cloud::start().await;
     if cloud.fake.is_none() {
-        // A real cloud may lack the DNS extension.
+        // Skip this test on a real cloud, which may lack Neutron's DNS extension.
         return;
     }
     let properties_with = |name: &str| json!({ "floating_network": "public", "dns_name": name, "dns_domain": "example.org." });

@@ -18,7 +18,8 @@ async fn declare(resource: &mut Resource<'_>, cloud: &Cloud, request: &Value) ->
     writes_during(cloud, resource.update()).await
 }
 
-/// Checks that each request restores `copy` exactly once, whichever revisions follow.
+/// Checks that each new request ID in the `restore` property restores the backup or image `copy`
+/// exactly once, and that later updates do not repeat the restore.
 async fn check_restores(resource: &mut Resource<'_>, cloud: &Cloud, copy: &str) {
     let [first, second] = ["1", "2"].map(|request| json!({ "from": copy, "request": request }));
     for request in [&first, &second] {
@@ -54,7 +55,8 @@ async fn volume_keeps_restored_data_whichever_source_the_template_declares() {
         resource.delete().await;
     }
 
-    // A replacement is restored from the copy alone, even if the original sources are gone.
+    // A new volume with `restore` takes its data from the snapshot's backup alone. The create
+    // succeeds even if the declared `image` and `backup_id` no longer exist.
     let request = json!({ "from": copy.physical_id, "request": "1" });
     let declared = json!({ "image": "deleted", "backup_id": "deleted", "restore": request });
     let mut created = None;

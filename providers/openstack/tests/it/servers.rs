@@ -75,7 +75,8 @@ async fn agent_digest_survives_metadata_update() {
 async fn allocate_network_attaches_and_detaches_interface() {
     let cloud = Cloud::start().await;
     if cloud.fake.is_none() {
-        // A real project may have several networks, in which case Nova refuses to choose.
+        // Skip this test on a real cloud. Its project may have several networks, and Nova then
+        // rejects `allocate_network: auto`.
         return;
     }
     let with_allocation = |word: &str| server(&json!([{ "allocate_network": word }]));

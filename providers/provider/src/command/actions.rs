@@ -65,8 +65,8 @@ impl CommandProvider {
             environment,
             working_directory: invocation.spec.directory(),
             timeout: Some(invocation.spec.timeout),
-            // A background refresh (token 0) takes no lock, so it neither blocks an action nor
-            // waits for one.
+            // Take the instance lock, except for a background drift check, which has fencing token
+            // 0. Drift checks thus neither block an action nor wait for an action.
             exclusive: ctx.fencing_token > 0,
             log: output.as_ref().map(|output| output.path.clone()),
             log_key: output.as_ref().and_then(|output| output.key.clone()),
@@ -107,9 +107,9 @@ impl CommandProvider {
             attributes: None,
         };
         let ended = self.run(ctx, run).await.inspect_err(|failure| {
-            // A command that can never start leaves no object to delete, so remove the record,
-            // which may contain secrets. Keep the record after a transient failure, because another
-            // engine may still be running the command.
+            // If the command permanently failed to start, no object exists. Remove this host's
+            // record of the create, which may contain secrets. Keep the record after a transient
+            // failure, because another engine may still be running the command.
             if (failure.class, &failure.verdict)
                 == (FailureClass::Permanent, &FailureEffect::NothingDone)
             {
@@ -145,8 +145,9 @@ impl CommandProvider {
         let changed = self
             .run_update(ctx, program, &spec, id.clone(), printed)
             .await;
-        // Ownership transfers only once the update succeeds. Do not report the object as left
-        // behind, or the engine would delete it.
+        // The existing object is adopted only if `update` succeeds. After a failure, do not report
+        // `LeftBehind`, because the engine would then delete an object that this instance does not
+        // own.
         let changed = changed.map_err(|failure| match failure.verdict {
             FailureEffect::LeftBehind(_) => Failure::nothing_done(failure.class, failure.message),
             _ => failure,
@@ -191,8 +192,9 @@ impl CommandProvider {
                 failure
             }
             Err(reason) => {
-                // If the object was absent before the create, keep the record: a later `read` may
-                // succeed and needs to know the owner.
+                // `ours` means that the object did not exist before the create. In that case, keep
+                // this host's record of the create: if a later `read` finds the object, the record
+                // proves that this instance owns it.
                 if !ours {
                     RECORDS.remove(ctx);
                 }
@@ -432,7 +434,8 @@ fn command_failure(
         Termination::Exited(code) => format!("`{action}` ended with exit code {code}"),
         Termination::Signalled(signal) => format!("`{action}` was killed by signal {signal}"),
         Termination::TimedOut { after_ms } => {
-            // The call's deadline may be shorter than the command's timeout.
+            // Report how long the command actually ran, capped at its timeout. The command is
+            // killed earlier if the provider call's deadline comes first.
             let time = Duration::from_millis(after_ms)
                 .min(spec.timeout)
                 .as_secs_f64();

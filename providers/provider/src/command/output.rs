@@ -70,7 +70,7 @@ fn log_name(ctx: &CallContext) -> String {
 
 /// Encrypts output that was logged before an encryption key was configured.
 pub(super) fn seal_plaintext(ctx: &CallContext) {
-    // On failure, the next call retries.
+    // Ignore errors. The next provider call tries to encrypt the log again.
     let _ = log_file(ctx).seal_plaintext();
 }
 
@@ -112,7 +112,7 @@ pub(super) fn remove_expired(host_dir: &Path) {
         let modified = entry.metadata().and_then(|metadata| metadata.modified());
         let age = modified.ok().and_then(|modified| modified.elapsed().ok());
         if age.is_some_and(|age| age > LOG_RETENTION) {
-            // On failure, the next cleanup retries.
+            // Ignore errors. The next call to `remove_expired` tries to remove the file again.
             let _ = fs::remove_file(entry.path());
         }
     }

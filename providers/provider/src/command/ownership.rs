@@ -34,8 +34,8 @@ pub(super) enum ReadOutcome {
 
 /// The action to take, based on the `read` that runs before a create.
 pub(super) enum CreateCheck {
-    /// Run the create. `ours` is `true` if the object was certainly absent, so any object found
-    /// later belongs to this create.
+    /// Run the `create` command. `ours` is `true` if `read` confirmed that the object does not
+    /// exist yet. Any object found later then belongs to this instance.
     Run { ours: bool },
     /// Do not run the create, and return this result.
     Skip(Applied),
@@ -43,7 +43,7 @@ pub(super) enum CreateCheck {
     Adopt(Values),
 }
 
-/// The owner of an object found after a lost create.
+/// Whether an object that `read` finds after an interrupted `create` belongs to this instance.
 pub(super) enum ObjectOwnership {
     Ours,
     Foreign,
@@ -165,10 +165,12 @@ pub(super) fn determine_ownership(
     let attempt = RECORDS.load::<CommandSpec>(ctx)?;
     Ok(match attempt.map(|attempt| attempt.ours) {
         _ if spec.adopt => ObjectOwnership::Ours,
-        // `Some(None)` is a record from Anneal's first release, which did not record ownership.
-        // Claim the object, as that release did after a lost create.
+        // `Some(Some(true))`: the object was absent before the create, so this instance created it.
+        // `Some(None)`: Anneal's first release wrote the record and did not track ownership. That
+        // release claimed any object found after an interrupted create, so do the same.
         Some(None | Some(true)) => ObjectOwnership::Ours,
-        // Without a record on this host, the `create` command never started.
+        // A record is written on the host before `create` runs. This host has none, so `create`
+        // never started and cannot have produced the object.
         None if ctx.host_bound => ObjectOwnership::Foreign,
         // Claiming the object is harmless if the resource has no `delete` command.
         _ if spec.delete.is_none() => ObjectOwnership::Ours,
@@ -182,7 +184,7 @@ pub(super) fn record_absence(ctx: &CallContext) -> Result<(), Failure> {
     let attempt = RECORDS.load::<CommandSpec>(ctx)?;
     if let Some(mut attempt) = attempt.filter(|attempt| attempt.ours == Some(true)) {
         attempt.ours = Some(false);
-        // If the write fails, the next probe retries.
+        // Ignore a write error. The next probe that finds no object writes the record again.
         let _ = RECORDS.save(ctx, &attempt);
     }
     Ok(())
@@ -232,19 +234,22 @@ pub(super) fn record_owner(ctx: &CallContext, spec: &CommandSpec, physical_id: &
 /// object remains, and the resource's next instance may reuse it.
 pub(super) fn release_ownership(ctx: &CallContext, spec: &CommandSpec, physical_id: Option<&str>) {
     let Ok(last) = last_object(ctx, spec) else {
-        // The read error is reported by the next call that needs the record.
+        // Leave an unreadable `LastObject` record unchanged. The next call that needs the record
+        // reports the error.
         return;
     };
     let found = last.and_then(|last| last.physical_id);
     if spec.effective_read().is_none() || (found.is_some() && found.as_deref() != physical_id) {
-        // Ownership is not tracked, or a successor already owns the object.
+        // Leave the record alone. Either the resource has no usable `read` command, so ownership is
+        // not tracked, or the record already names the object of a replacement instance.
         return;
     }
     let name = last_object_key(ctx, spec);
     if spec.delete.is_some() {
         return RECORDS.remove_as(ctx, &name);
     }
-    // Without a `delete` command the object still exists, so record that the resource's next
-    // instance may reuse it. If this write fails, that instance reports a conflict instead.
+    // Without a `delete` command, the object outlives this instance. Record that fact, so that the
+    // object can be reused if the resource is created again. If this write fails, that create
+    // reports a conflict with the existing object.
     let _ = RECORDS.save_as(ctx, &name, &LastObject { physical_id: None });
 }

@@ -105,15 +105,15 @@ pub(super) fn schema() -> TypeSchema {
         value: "cluster".to_owned(),
     };
     schema.may_share_name = true;
-    // Only the author of a script knows whether an interruption is safe. A migration or package
-    // installation could be left incomplete.
+    // Cancel a running command only if the resource sets `interruptible`. Only a script's author
+    // knows whether that is safe: a migration or package installation could be left incomplete.
     schema.cancels_safely_by = Some(INTERRUPTIBLE);
     schema.capabilities = Capabilities {
         looks: When::WithProperty("read".to_owned()),
         finds: When::WithProperty("read".to_owned()),
-        // A probe also runs under the guard and takes the instance lock, so it cannot overlap an
-        // earlier command. A guard that starts late finds its lease expired and does not run its
-        // command.
+        // A command from an interrupted call cannot take effect after a probe. The probe takes the
+        // same instance lock, so it cannot overlap a running command. A command that has not
+        // started yet never runs, because its guard process finds the lease expired.
         fences: When::Always,
         cancellable: true,
         ..Capabilities::plain()

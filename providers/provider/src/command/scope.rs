@@ -10,8 +10,9 @@ use crate::identity::{IdScope, IdScopeRequest};
 
 impl CommandSpec {
     pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        // Derive the scope from `delete`, or else from `read` if `adopt` is set. A resource that
-        // neither deletes nor adopts cannot harm another resource's object, so its id is private.
+        // Use the `delete` command to tell which object an id refers to. Without `delete`, use
+        // `read` if `adopt` is set. A resource that neither deletes nor adopts cannot harm another
+        // resource's object, so its id need not be compared with any other.
         let adopts_by = self.read.as_ref().filter(|_| self.adopt);
         let Some(program) = self.delete.as_ref().or(adopts_by) else {
             return IdScope::Instance;

@@ -40,7 +40,8 @@ pub(super) struct CommandSpec {
     /// `None` in data written by the first release, which did not check.
     #[serde(default)]
     pub(super) ours: Option<bool>,
-    /// The identity of the last command that created or found the object.
+    /// The Unix user and environment under which a command last created or found the object. Used
+    /// to detect a change of credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) identity: Option<RunIdentity>,
     /// The version of the namespace's secrets when a command last created or found the object.
@@ -99,7 +100,8 @@ impl CommandSpec {
         (self.identity, self.secrets_version) != (sandbox.identity(), sandbox.secrets_version())
     }
 
-    /// Returns the directory in which the commands run, unless the default applies.
+    /// Returns the commands' working directory: `working_directory` resolved against `home`, or
+    /// whichever of the two is set. Returns `None` if neither is set.
     pub(super) fn directory(&self) -> Option<PathBuf> {
         match (&self.home, &self.working_directory) {
             (Some(home), Some(directory)) => Some(home.join(directory)),
@@ -126,8 +128,8 @@ impl CommandSpec {
         from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
     }
 
-    /// Recovers the spec from the instance's private data, then from this host's record, then from
-    /// the previous properties.
+    /// Loads the `CommandSpec` of an existing instance from the first available source: its private
+    /// data, the record written on this host before the create, or its last applied properties.
     pub(super) fn from_prior_or_host(
         ctx: &CallContext,
         prior: Prior<'_>,

@@ -20,7 +20,8 @@ const PASSWD_FILE: &str = "/etc/passwd";
 const GROUP_FILE: &str = "/etc/group";
 /// The error message for a `chown` that fails with a permission error.
 const NOT_ROOT: &str = "changing the owner or group requires an engine that runs as root";
-/// The error message used instead of [`NOT_ROOT`] if the namespace runs as its own Unix user.
+/// The error message for a denied `chown` in a namespace that runs as its own Unix user. Other
+/// namespaces get [`NOT_ROOT`].
 const NOT_OWN: &str = "`owner` and `group` must be the namespace's own Unix user and group";
 
 /// The declared owner and group of an object. An undeclared owner or group is left unchanged.

@@ -33,8 +33,8 @@ pub struct File {
     place: Placement,
     digest: String,
     overwrite: bool,
-    /// Not persisted, because the content may be large or secret. `None` if only the digest is
-    /// known.
+    /// The desired content of the file, or `None` if only its digest is known. Not persisted,
+    /// because the content may be large or secret.
     #[serde(skip)]
     content: Option<Vec<u8>>,
 }

@@ -259,7 +259,8 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         };
         let call = ctx.clone();
         run_blocking(move || {
-            // A create without a record on this host never started.
+            // If the properties are unknown, use the path that the create recorded on this host.
+            // Without such a record, the create never started, so no object exists.
             let path = match path {
                 None => recorded_path(&call)?,
                 path => path,
@@ -375,7 +376,8 @@ pub(super) fn owner_at(ctx: &CallContext, path: &Path) -> Result<Option<TagOwner
 fn create<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failure> {
     let path = &wanted.placement().path.clone();
     match owner_at(ctx, path)? {
-        // An earlier attempt of this create already succeeded.
+        // The path already has this instance's ownership tag, so an earlier attempt created the
+        // object. Update that object instead.
         Some(TagOwner::Ours) => return update(ctx, wanted),
         Some(existing) if !wanted.adopts_existing() => {
             return Ok(conflict(path, &existing, T::CONFLICT_HINT));
@@ -417,8 +419,9 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
         Some(TagOwner::Untagged) if is_hidden_by_mount::<T>(path) => {
             return Ok(Applied::Done(to_object_state(&wanted)));
         }
-        // An editor may drop a file's tag when saving, so an untagged file is repaired. An untagged
-        // directory is not ours.
+        // A directory without an ownership tag is not this instance's directory, so report the
+        // original as gone. An untagged file is repaired instead, because editors may drop the tag
+        // when saving.
         Some(TagOwner::Untagged) if !T::RECREATE_ON_CHANGE => return Ok(Applied::Gone),
         None | Some(TagOwner::Other(_)) => return Ok(Applied::Gone),
         Some(owner) => owner,
@@ -439,9 +442,12 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
     Ok(Applied::Done(to_object_state(&wanted)))
 }
 
-/// Records the inode identity of `existing`, a tagged object, in `wanted`. Does so only if the
-/// engine's Unix user owns the object. Another user could copy the tag but could not create such an
-/// object, so this is safe even after an interrupted call.
+/// Records in `wanted` that the inode of `existing` is this instance's object, provided that the
+/// engine's Unix user owns the inode.
+///
+/// The ownership tag alone is no proof, because another user could copy the tag. That user could
+/// not create a file owned by the engine's user, so this check is safe even after an interrupted
+/// call.
 pub(super) fn record_identity<T: FsObject>(wanted: &mut T, existing: &OpenedObject) {
     if existing.owner_ids.0 == geteuid().as_raw() {
         wanted.placement_mut().object = Some(existing.identity);
@@ -461,7 +467,8 @@ fn open_if_content_matches<T: FsObject>(
     wanted: &T,
 ) -> Result<Option<OpenedObject>, Failure> {
     let entry = match inspect_path(path) {
-        // An unreadable file can still be recreated.
+        // Treat an unreadable file as having different content. The caller then replaces the file,
+        // which needs no read permission.
         Err(error) if T::RECREATE_ON_CHANGE && error.kind() == io::ErrorKind::PermissionDenied => {
             return Ok(None);
         }

@@ -8,18 +8,20 @@ use super::tag::{OwnershipTags, TagOwner};
 use crate::call::CallContext;
 use crate::identity::Occupant;
 
-/// Describes the object that a create at this path would overwrite or adopt. Returns `None` if the
-/// calling instance already owns the object.
+/// Describes the existing file or directory that a create at this path would overwrite or adopt.
+/// Returns `None` if the calling instance already owns the object.
 ///
-/// An occupant is returned even if the file is missing or untagged. Another instance may manage the
-/// path, and be about to repair a file that was deleted or that an editor rewrote.
+/// The result is `Some` even if the file is missing or has no ownership tag. Another instance may
+/// still manage the path, and may be about to repair a file that was deleted or rewritten by an
+/// editor.
 pub(super) fn occupant_at(ctx: &CallContext, place: &Placement) -> Option<Occupant> {
     let tagged_by = match OwnershipTags::new(ctx).owner(&place.path, &ctx.instance_id) {
         Ok(TagOwner::Ours) => return None,
         Ok(TagOwner::Other(instance_id)) => Some(instance_id),
         Ok(TagOwner::Untagged) | Err(_) => None,
     };
-    // `cp -a` copies the tag, but the copy does not belong to the tagged instance.
+    // Ignore an ownership tag if the tagged instance created its object at a different path. `cp
+    // -a` copies the tag, but the copy does not belong to that instance.
     let is_original = |instance_id: &String| {
         recorded_path_of(ctx, instance_id).is_none_or(|original| is_at(place, &original))
     };

@@ -86,7 +86,8 @@ fn compare<T: FsObject>(
         },
     };
     let Some(mut wanted) = wanted.filter(|wanted| wanted.placement().path == path) else {
-        // The desired state is unknown. Report a difference to trigger an update instead of a
+        // No declaration is available for this path, so the object cannot be compared. Report the
+        // object as present with a placeholder difference, which triggers an update instead of a
         // replacement.
         let found = ObjectState {
             physical_id: as_id(path),
@@ -116,7 +117,9 @@ fn compare<T: FsObject>(
     let mut differences: Vec<_> = content_difference.into_iter().collect();
     let octal = |mode: u32| Value::from(format!("{mode:04o}"));
     if *owner == TagOwner::Untagged && !T::RECREATE_ON_CHANGE {
-        // The mode and tag read here belong to the mounted file system, so do not compare them.
+        // An untagged directory gets this far only if a file system is mounted over it. Skip the
+        // remaining checks, because the mode and ownership tag would be those of the mounted file
+        // system.
         return Ok(Observed::present(made, differences));
     }
     if opened.mode != wanted.placement().mode {

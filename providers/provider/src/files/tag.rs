@@ -103,8 +103,9 @@ impl<'a> OwnershipTags<'a> {
 
     fn write_record(&self, object: &File, path: &Path, instance_id: &str) -> io::Result<()> {
         let metadata = object.metadata()?;
-        // Refuse to tag an object that the namespace's user does not own. The record is written
-        // with the member's permissions, so the kernel does not enforce this restriction.
+        // When acting as a namespace's Unix user, refuse to tag a file that this user does not own.
+        // The kernel cannot enforce that here, because the tag goes into a separate record file,
+        // which is written with Anneal's own permissions.
         if is_switched() && metadata.uid() != rustix::process::geteuid().as_raw() {
             return Err(Errno::PERM.into());
         }

@@ -36,7 +36,8 @@ const REPORT_MARGIN: Duration = Duration::from_secs(1);
 /// plus the stderr tail.
 const REPORT_MAX_BYTES: u64 = 6 * (OUTPUT_MAX_BYTES as u64) + 64 * 1024;
 
-/// A command to run under a guard.
+/// A command to run under a guard: a separate process that kills the command if the engine dies or
+/// its lease expires.
 pub(crate) struct GuardedCommand {
     pub(crate) program: Vec<String>,
     pub(crate) environment: Vec<(String, String)>,
@@ -93,8 +94,8 @@ pub(crate) async fn run(
         sandbox: Sandbox::current().process()?,
     };
     let mut guard = Command::new(&companion.program);
-    // Give the guard its own process group, unless the command runs as a namespace's Unix user. In
-    // that case the guard starts a new session, which a process group leader cannot do.
+    // Start the guard in its own process group, unless the command runs as a namespace's Unix user.
+    // In that case the guard later calls `setsid`, which fails for a process group leader.
     if request.sandbox.user.is_none() {
         guard.process_group(0);
     }
@@ -123,8 +124,9 @@ pub(crate) async fn run(
         }
         never = send_request_and_renewals(ctx, pipe, &request) => match never {},
         () = ctx.cancel.cancelled() => {
-            // Dropping the branch above closed the guard's stdin. Any report that arrives now is
-            // ignored.
+            // `select!` has dropped `send_request_and_renewals`, which closed the guard's stdin.
+            // The guard reacts by killing the command. Wait for the guard to exit, and ignore its
+            // report.
             let exited = tokio::time::timeout(GUARD_EXIT_TIMEOUT, guard.wait()).await.is_ok();
             let message = match exited {
                 true => "cancelled; the command was killed",

@@ -1,5 +1,6 @@
-//! A shim that runs between the guard and the command. It asks the kernel to kill it when the guard
-//! dies, checks the lease, and then calls `exec`.
+//! A shim through which the guard process starts a user's command. The shim asks the kernel for a
+//! `SIGKILL` when the guard dies, checks the engine's lease, and then replaces itself with the
+//! command through `exec`.
 
 use std::ffi::OsString;
 use std::os::unix::process::CommandExt;
@@ -30,7 +31,8 @@ pub(crate) fn start_arguments(
     head.iter().chain(program).map(OsString::from).collect()
 }
 
-/// Entry point of the shim. Returns only if the command cannot be started.
+/// Entry point of the `guard-start` subcommand, which checks the lease and then calls `exec` on the
+/// user's command. Returns only if that command cannot be started.
 pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
     let Err(message) = start(arguments);
     let marker = arguments.get(2).map(|marker| marker.to_string_lossy());
@@ -45,7 +47,8 @@ fn start(arguments: &[OsString]) -> Result<std::convert::Infallible, String> {
         return Err("missing arguments".to_owned());
     };
     set_parent_process_death_signal(Some(Signal::KILL)).map_err(|error| error.to_string())?;
-    // If the parent died before the death signal was set, the signal will never arrive.
+    // Check that the guard is still this process's parent. If the guard died before the call above,
+    // the kernel will never send the parent-death signal.
     let parent_now = getppid().map(Pid::as_raw_pid);
     if parent_now.map(i64::from) != i64::try_from(parent).ok() {
         return Err("the guard process has exited".to_owned());

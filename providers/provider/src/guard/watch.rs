@@ -96,7 +96,8 @@ fn spawn_engine_reader(input: BufReader<io::Stdin>, events: Sender<GuardEvent>) 
                 return;
             }
         }
-        // Sending fails only if the guard is already exiting.
+        // The engine has closed stdin. Ignore a send error, which only occurs if the guard is
+        // already exiting.
         let _ = events.send(GuardEvent::EngineGone);
     });
 }
@@ -186,7 +187,8 @@ fn run_guarded(
         send_report(&GuardReport::RunsOn {
             pid: process.as_raw_pid(),
         });
-        // Hold the lock for as long as the process can have side effects.
+        // Keep the guard alive, and with it the instance lock, until the unkillable processes exit.
+        // They can have side effects until then.
         wait_for_survivors(group, process);
         return None;
     }
@@ -209,7 +211,7 @@ fn run_guarded(
     if let (Termination::Exited(code), Some(reason)) = (how, error_tail.strip_prefix(&marker))
         && code == i32::from(CANNOT_RUN)
     {
-        // The shim failed before executing the command.
+        // The error came from the `guard-start` wrapper, so the user's command never ran.
         return match reason.trim_end() {
             LEASE_EXPIRED => Some(GuardReport::LeaseOver { before: true }),
             reason => not_started(reason.to_owned()),
@@ -373,7 +375,7 @@ fn wait_for_stop(
 /// group. If the command exited on its own, any daemon that detached from it keeps running.
 fn kill_all(group: Pid, include_strays: bool) {
     for _ in 0..KILL_ROUNDS {
-        // Fails if the group is already empty.
+        // Ignore errors, because the process group may already be empty.
         let _ = kill_process_group(group, Signal::KILL);
         let strays = if include_strays {
             adopted_children(group)
@@ -382,7 +384,8 @@ fn kill_all(group: Pid, include_strays: bool) {
         };
         let mut killed = false;
         for stray in &strays {
-            // Killing another user's process fails, and a process blocked on device I/O does not
+            // Reap the process only if it really exits, because `waitpid` would block otherwise.
+            // Another user's process cannot be killed, and a process stuck in device I/O does not
             // exit.
             if kill_process(*stray, Signal::KILL).is_ok()
                 && exits_before(*stray, Instant::now() + KILL_TIMEOUT)
@@ -414,7 +417,7 @@ fn find_survivor(group: Pid, include_strays: bool) -> Option<Pid> {
 fn wait_for_survivors(group: Pid, first: Pid) {
     let mut next = Some(first);
     while let Some(process) = next {
-        // An error means that the process is already gone.
+        // Ignore a `waitpid` error, which means that the process is already gone.
         let _ = waitpid(Some(process), WaitOptions::empty());
         next = find_survivor(group, true);
     }

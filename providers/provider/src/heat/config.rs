@@ -55,9 +55,9 @@ fn group() -> PropertySchema {
 fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> TypeSchema {
     let mut schema = TypeSchema::new(name, description);
     schema.properties = properties;
-    // Declare which property the config text is computed from, so that secrets in that property can
-    // be traced to the text. Searching the text would miss them, because they are escaped or
-    // encoded.
+    // Declare the property from which the `config` attribute is computed, so that Anneal knows that
+    // secrets in the property also end up in the attribute. Searching the attribute for the secrets
+    // would miss them, because they are escaped or encoded.
     let source = match name {
         CLOUD => "cloud_config",
         PARTS => "parts",
@@ -214,7 +214,7 @@ fn parts() -> TypeSchema {
 /// Renders the config text for a resource of type `type_name`.
 fn config(type_name: &str, properties: &Values) -> Result<String, Failure> {
     match type_name {
-        // cloud-init expects YAML, and JSON is valid YAML.
+        // Render the cloud config as JSON. cloud-init expects YAML, but JSON is valid YAML.
         CLOUD => {
             let config = given(properties, "cloud_config").cloned();
             Ok(format!(

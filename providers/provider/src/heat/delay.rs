@@ -203,7 +203,7 @@ impl InternalProvider for DelayProvider {
         Some(ctx.resource.to_string())
     }
 
-    /// Imports a delay that has already passed.
+    /// Imports the resource without waiting, as if its delay had already passed.
     async fn import(
         &self,
         ctx: &CallContext,

@@ -80,8 +80,8 @@ impl Default for DeployedServerProvider {
     }
 }
 
-/// The private data of a server. The token and the URL never change, because the machine holds a
-/// copy of both.
+/// The stored state of an `OS::Heat::DeployedServer`. The token and the signal URL never change,
+/// because the operator has copied both into the configuration of the machine's agent.
 #[derive(Serialize, Deserialize)]
 struct ServerState {
     applied: PropertyDigests,

@@ -235,7 +235,8 @@ impl InternalProvider for DeploymentProvider {
         let spec = DeploymentSpec::parse(ctx, (type_name, properties))?;
         let mut state = DeploymentState::new(ctx, (type_name, properties), &spec, None)?;
         state.is_suspended = is_suspended(properties);
-        // An export stores the outputs as JSON text, because Heat's resource data holds only strings.
+        // Parse the deployment's outputs from the stack export. They are stored as a JSON string,
+        // because Heat's `resource_data` holds only strings.
         let exported = from_private::<Values>(request.private).unwrap_or_default();
         let text = exported.get("output_values").and_then(Value::as_str);
         let outputs = serde_json::from_str(text.unwrap_or_default()).unwrap_or_default();

@@ -26,8 +26,8 @@ use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema}
 
 /// The name of the resource type.
 pub const TYPE: &str = "Anneal::Wait";
-/// The field of the signal with which the leader reports that a wall-clock deadline has passed. The
-/// value is the result of [`deadline_ms`].
+/// When a wait's wall-clock deadline passes, the leader sends the wait a signal that contains this
+/// field. The field's value is the deadline, as returned by [`deadline_ms`].
 pub const DEADLINE_FIELD: &str = "deadline_ms";
 
 /// Returns the deadline in a wait's private data, in milliseconds since the Unix epoch.
@@ -146,8 +146,9 @@ impl WaitState {
         })
     }
 
-    /// Ends the wait with the first signal or with the deadline, whichever came first in the log.
-    /// Returns the result, which is null unless the wait is now complete.
+    /// Checks the received signals, and ends the wait if the awaited signal has arrived or the
+    /// deadline has passed. If both have, the earlier event in the Raft log wins. Returns the
+    /// wait's result, or null if the wait is not complete.
     fn advance(
         &mut self,
         properties: &Values,

@@ -50,8 +50,8 @@ pub(super) trait InternalProvider: Send + Sync {
         None
     }
 
-    /// By default, runs a create and keeps the previous physical id. That is correct for a type
-    /// whose state is derived only from its properties.
+    /// Imports a resource. The default implementation runs a create, but keeps the imported
+    /// physical id. That is correct for a type whose state depends only on its properties.
     async fn import(
         &self,
         ctx: &CallContext,
@@ -108,8 +108,8 @@ impl<T: InternalProvider> Provider for T {
         InternalProvider::continue_delete(self, ctx, request).await
     }
 
-    /// Returns the last reported state. After a lost update or delete, reports that the action has
-    /// not taken effect.
+    /// Returns the stored state, because these types have no external object to read. An
+    /// interrupted update or delete is reported as not having taken effect.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let prior = request.prior;
         let Some(physical_id) = prior.physical_id else {
@@ -150,8 +150,9 @@ impl<T: InternalProvider> Provider for T {
     }
 }
 
-/// Plans a create, or compares the properties with the digests that `digests` takes from the
-/// object's private data. `on_change` is the effect of any changed property.
+/// Plans a resource whose private data stores digests of its last applied properties. `digests`
+/// extracts them from that data. If any property differs, `on_change` decides between an update and
+/// a replacement. A resource without an instance is planned as a create.
 pub(super) fn plan_by_digests<State: DeserializeOwned>(
     request: &PlanRequest<'_>,
     schema: &TypeSchema,

@@ -82,8 +82,9 @@ impl Default for NestedProvider {
 struct NestedState {
     made_of: PropertyDigests,
     reference_id: Option<String>,
-    /// The result of `get_resource` if `reference_id` is not set. `None` for instances created by
-    /// early releases, which keep returning the physical id so that their dependents do not change.
+    /// The value that `get_resource` returns if `reference_id` is not set. `None` for instances
+    /// created by early releases. For those, `get_resource` still returns the physical id, so that
+    /// an upgrade does not change the resources that refer to them.
     #[serde(default)]
     nested_id: Option<String>,
 }
@@ -170,8 +171,9 @@ impl InternalProvider for NestedProvider {
             if let Some(reason) = optional_text(properties, "refused")? {
                 return Err(Failure::refused(reason));
             }
-            // The template was expanded with outdated values. Block until a new revision with the
-            // current values cancels this call.
+            // The values with which the template was expanded (`used`) differ from the actual
+            // values (`known`). Wait indefinitely. A new revision, expanded with the actual values,
+            // will cancel this call.
             wait_seconds(ctx, -1.0).await?;
         }
         let (prior, properties, received) = match request {

@@ -73,7 +73,7 @@ impl InternalProvider for NoneProvider {
     }
 
     fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
-        // The properties are ignored, so changing them needs no update.
+        // `OS::Heat::None` ignores its properties, so an existing instance never needs an update.
         let action = if request.prior.is_some() {
             PlannedAction::Nothing
         } else {

@@ -182,8 +182,9 @@ impl StringGenerator {
             characters.extend((0..source.min).map(|_| random_character(source, rng)));
         }
         while characters.len() < self.length {
-            // Heat makes a weighted choice between classes and sequences, then a uniform choice
-            // within the category. A uniform choice among all sets is equivalent.
+            // Pick a character set uniformly. This gives the same distribution as Heat, which first
+            // makes a weighted choice between `character_classes` and `character_sequences`, and
+            // then picks uniformly within that list.
             characters.push(random_character(
                 &self.sources[rng.random_range(0..self.sources.len())],
                 rng,
@@ -335,7 +336,8 @@ impl InternalProvider for RandomStringProvider {
         from_private::<RandomStringState>(prior.private).map(|state| state.value)
     }
 
-    /// Keeps the exported string, if provided, and otherwise generates a new string.
+    /// Imports the resource with the random string from the stack export. Generates a new string if
+    /// the export has none.
     async fn import(
         &self,
         ctx: &CallContext,

@@ -164,7 +164,7 @@ impl InternalProvider for ScalingPolicyProvider {
         let digests = PropertyDigests::of(properties);
         let state = match prior.and_then(|prior| from_private::<ScalingPolicyState>(prior.private))
         {
-            // Keep the URL and token, because clients already use them.
+            // On update, keep the existing signal URL and token, because clients already use them.
             Some(state) => ScalingPolicyState {
                 made_of: digests,
                 ..state

@@ -57,7 +57,7 @@ impl Default for ValueProvider {
 
 /// Converts `value` to `type`, allowing only the conversions that Heat applies to properties.
 fn typed(properties: &Values) -> Result<Value, String> {
-    // Null is a valid value here.
+    // An explicit `value: null` is valid, so only a missing key is an error.
     let value = properties
         .get("value")
         .ok_or("required property `value` is missing")?;

@@ -109,7 +109,8 @@ fn schema(names: &FieldNames) -> TypeSchema {
 #[derive(Serialize, Deserialize)]
 struct WaitConditionState {
     made_of: PropertyDigests,
-    /// Failure signals up to this number belong to an earlier attempt and are ignored.
+    /// The fencing token at which the wait was last restarted, or 0. A failure signal whose
+    /// `number` is at most this value belongs to an earlier attempt and is ignored.
     since: u64,
 }
 
@@ -253,7 +254,8 @@ impl InternalProvider for WaitConditionProvider {
             && let Some(data) = prior.and_then(|prior| prior.attributes?.get(names.data))
             && !data.is_null()
         {
-            // The condition has already completed.
+            // The wait condition has already completed and its properties are unchanged, so return
+            // the stored data without waiting again.
             return Ok(Applied::Done(ObjectState {
                 physical_id: id_of(ctx, prior),
                 attributes: single_attribute(names.data, data.clone()),
@@ -263,7 +265,8 @@ impl InternalProvider for WaitConditionProvider {
         }
         let since = match (&previous, inbox) {
             (Some(previous), Some(_)) => previous.since,
-            // A new wait starts, so ignore the failures signalled so far.
+            // The wait is being restarted. Ignore the failure signals received so far, which belong
+            // to the previous attempt.
             (Some(_), None) => ctx.fencing_token,
             (None, _) => 0,
         };
@@ -292,7 +295,8 @@ impl InternalProvider for WaitConditionProvider {
         })
     }
 
-    /// Imports the condition as completed. The original signal data is not available.
+    /// Imports the wait condition as already completed. The `data` attribute comes from the stack
+    /// export, and is `{}` if the export has none.
     async fn import(
         &self,
         ctx: &CallContext,

@@ -41,13 +41,15 @@ impl HttpProvider {
         if !read.expects(response.status) {
             return Err(response.failure("read"));
         }
-        // Require valid JSON only if the server has returned a declared field before. Other servers
-        // may not respond with JSON at all.
+        // Some servers never respond with JSON, so tolerate other content. Require JSON only if
+        // `seen_fields` shows that this server has returned JSON fields before.
         let mut found = match stored.seen_fields.is_empty() {
             true => response.json(),
             false => response.parsed("read")?,
         };
-        // The server adds top-level fields such as `id`, which an update must not send back.
+        // If `ignore_changes` covers the whole body, keep only the top-level fields that the
+        // template declares. The server adds others, such as `id`, which an update must not send
+        // back.
         if let (true, Value::Object(found)) = (request.paths.covers_pointer(&pointer), &mut found) {
             found.retain(|field, _| body.get(field).is_some());
         }

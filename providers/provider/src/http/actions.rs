@@ -32,8 +32,8 @@ impl HttpProvider {
         id: Option<&str>,
     ) -> Result<ApiResponse, Failure> {
         if action.needs_id() {
-            // An empty id or `.` would address the whole collection, and `..` would address its
-            // parent.
+            // Reject ids that would make the URL address a different object. An empty id or `.`
+            // would address the whole collection, and `..` would address its parent.
             let id = id.filter(|id| !["", ".", ".."].contains(id));
             id.ok_or_else(|| Failure::refused("the id of the object is not known"))?;
         }
@@ -80,7 +80,8 @@ impl HttpProvider {
                 None,
             )));
         };
-        // Do not create an object whose id could not be extracted afterwards.
+        // Validate the JSON pointers to the id before sending the create. With an invalid pointer,
+        // the object would be created but its id could not be read from the response.
         spec.validate_id_pointers()?;
         if let Some(applied) = self.check_before_create(ctx, &spec, action).await? {
             return Ok(applied);
@@ -158,8 +159,8 @@ impl HttpProvider {
                 }
             };
         }
-        // The remote object needs no change, but read it again because `attributes` may have
-        // changed.
+        // The remote object needs no change. Read the object anyway, because the `attributes`
+        // property may now select different values from the response.
         let spec = HttpSpec {
             seen_fields: previous
                 .map(|previous| previous.seen_fields)

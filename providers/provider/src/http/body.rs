@@ -1,8 +1,10 @@
-//! A request body that is not sent once its call has expired.
+//! An HTTP request body that refuses to be sent after the provider call's lease or deadline has
+//! expired.
 //!
-//! Connecting takes time, and the member can be suspended meanwhile. Another engine may then repeat
-//! the create, so the original request would produce a duplicate. Checking the lease just before the
-//! write makes that window as small as possible without fencing tokens.
+//! The process can be suspended while connecting. Its lease may then expire, and another engine may
+//! repeat the create. Sending the original request afterwards would create a duplicate. Checking
+//! the lease just before writing the body minimizes this race, which only fencing tokens can
+//! eliminate.
 
 use std::io;
 use std::pin::Pin;

@@ -138,7 +138,7 @@ pub fn client_for(url: &str) -> Client {
 /// Installs `ring` as the process-wide rustls crypto provider. Several providers are compiled in,
 /// and rustls panics unless a default is installed.
 pub fn choose_tls() {
-    // Fails if a default provider is already installed.
+    // Ignore the error, which only means that a default crypto provider is already installed.
     let _ = ring::default_provider().install_default();
 }
 

@@ -71,7 +71,8 @@ impl ApiResponse {
             // that after the backend received the request.
             408 | 500..=599 => Failure::unknown_outcome(FailureClass::Transient, message),
             409 | 423 | 425 => Failure::nothing_done(FailureClass::Transient, message),
-            // An unexpected success or redirect may have taken effect.
+            // The status is a success or redirect, but not the expected status. The server may
+            // still have executed the request.
             200..=399 => Failure::unknown_outcome(FailureClass::Permanent, message),
             _ => Failure::nothing_done(FailureClass::Permanent, message),
         };

@@ -45,8 +45,9 @@ pub(super) fn differences(
     differences
 }
 
-/// Returns whether the object `found` shows every difference between the bodies `before` and
-/// `after`. A change to a field that the server does not return can never be confirmed.
+/// Returns whether the remote object `found` already has every change that the template makes, from
+/// the request body `before` to `after`. Returns `false` if a changed field cannot be checked
+/// because the server does not return that field.
 pub(super) fn has_changed_as_declared(
     before: &Value,
     after: &Value,
@@ -102,9 +103,11 @@ pub(super) fn current_body(
     }
 }
 
-/// Checks the ownership tags in the object `found`. For each tag placeholder in the request body
-/// `sent`, calls `accept` with the placeholder and the value at the same position in `found`.
-/// Returns `None` if the object contains no tag.
+/// Returns whether `accept` approves all ownership tags in the remote object `found`, or `None` if
+/// the object has no tag.
+///
+/// The request body `sent` shows where the tags are: at each `{instance}` or `{key}` placeholder.
+/// `accept` receives the placeholder and the value at the same position in `found`.
 pub(super) fn check_tags(
     sent: &Value,
     found: &Value,

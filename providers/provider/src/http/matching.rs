@@ -10,8 +10,9 @@ use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
 
 impl HttpSpec {
-    /// Returns the previous and the new desired body, if the object can be read and no other part
-    /// of the create request has changed.
+    /// Returns the declared body before and after a template change, for comparison with the remote
+    /// object. Returns `None` if the resource has no `read` request, or if the URL or any other
+    /// part of the create request has changed too.
     fn body_change<'a>(&'a self, previous: &'a Self) -> Option<(&'a Value, &'a Value)> {
         let is_comparable = self.read.is_some()
             && self.url == previous.url
@@ -19,7 +20,9 @@ impl HttpSpec {
         (previous.desired().zip(self.desired())).filter(|_| is_comparable)
     }
 
-    /// Returns the create request, without its body if that body describes the desired state.
+    /// Returns the create request for comparing its settings, such as method and path, between two
+    /// specs. The body is omitted if it describes the object's desired state, which is compared
+    /// separately.
     fn create_settings(&self) -> Option<RequestSpec> {
         let mut create = self.create.clone()?;
         if matches!(self.desired_request(), Some(("create", _))) {

@@ -13,15 +13,17 @@ use crate::failure::Failure;
 use crate::request::{ObjectState, Values};
 
 impl HttpSpec {
-    /// Returns a search that does not depend on an ownership tag.
+    /// Returns a request that can find the object without knowing its ownership tag, such as a read
+    /// of the URL that `create` writes to. Returns `None` if the resource has no such request.
     fn untagged_finder(&self) -> Option<Finder> {
         let by_url = || self.overwrite_finder(self.create.as_ref()?);
         let finder = self.finder().filter(|finder| !finder.by_tag);
         finder.or_else(by_url)
     }
 
-    /// Returns the `find` request with its ownership tag filters removed from the query. Returns
-    /// `None` if another part of the request also uses the tag.
+    /// Returns a variant of the `find` request that lists objects of any owner, by dropping the
+    /// query parameters that contain `{instance}` or `{key}`. Returns `None` if another part of the
+    /// request also uses these placeholders.
     fn unfiltered_finder(&self) -> Option<Finder> {
         let mut find = self.find.clone().filter(|find| find.method == "GET")?;
         let (path, query) = find.path.split_once('?')?;
@@ -41,8 +43,9 @@ impl HttpSpec {
     }
 }
 
-/// Returns the reason why [`HttpProvider::orphan`] may miss the object of a resource with these
-/// properties.
+/// Explains why adoption could create a duplicate for these properties, because
+/// [`HttpProvider::orphan`] may not find the existing object. Returns `None` if no such risk
+/// exists.
 pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
     // Substitute a dummy URL so that parsing succeeds. The real URL may not be known yet, and does
     // not affect the result.
@@ -68,11 +71,12 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
 }
 
 impl HttpProvider {
-    /// Returns the object at the resource's URL, or the only listed object that matches the
-    /// declared body. Listed objects that differ are ignored, because their owner is unknown.
+    /// Finds an existing object for the resource to adopt. That is the object at the resource's
+    /// URL, or the only listed object that matches the declared body. Listed objects that differ
+    /// are ignored, because their owner is unknown.
     ///
-    /// An object with this instance's own tag takes precedence. Such an object exists if the
-    /// cluster was restored to a state from before the create.
+    /// An object with this instance's own ownership tag takes precedence. Such an object exists if
+    /// the cluster was restored to a state from before the create.
     pub(super) async fn orphan(
         &self,
         ctx: &CallContext,
@@ -107,9 +111,9 @@ impl HttpProvider {
         Ok(found.pop())
     }
 
-    /// Finds an object left by a cluster from which this cluster was restored. Lists the collection
-    /// without the tag filter, and returns the only object that has that cluster's tag and matches
-    /// the declared body.
+    /// If this cluster was restored from another cluster's state, finds the object that the
+    /// original cluster created for this resource. Lists objects without the ownership tag filter.
+    /// Succeeds if exactly one has the original cluster's tag and matches the declared body.
     ///
     /// The template does not guarantee that an unfiltered listing works, so a failure is treated as
     /// "not found". Previews warn about that case.
@@ -120,8 +124,8 @@ impl HttpProvider {
         found.pop().filter(|_| found.is_empty())
     }
 
-    /// Imports an object for a resource that has no `read` request, by locating it with the orphan
-    /// search.
+    /// Imports an object for a resource that has no `read` request. Locates the object with
+    /// `orphan`, the search used for adoption, and fails unless the result has `physical_id`.
     pub(super) async fn import_by_search(
         &self,
         ctx: &CallContext,

@@ -23,8 +23,8 @@ const RECORDS: InstanceRecords = InstanceRecords { kind: "http" };
 struct PendingCreate {
     /// The ids of the objects that existed before the create. `None` if no search was made.
     ids: Option<Vec<String>>,
-    /// The idempotency key and fencing token of the first attempt. Only set if the body contains
-    /// `{token}`.
+    /// The idempotency key and fencing token of the first create attempt. Set only if the body
+    /// contains `{token}`, so that retries can reuse the token and send an identical body.
     first: Option<(String, u64)>,
 }
 
@@ -44,7 +44,8 @@ pub(super) struct Candidate {
     pub(super) object: Value,
 }
 
-/// A request that finds the object of a lost create.
+/// An HTTP request that searches for the resource's object, for example after the response to a
+/// create was lost.
 pub(super) struct Finder {
     pub(super) action: RequestSpec,
     /// `true` for a `find` request, which may return a list. `false` for a read of a known URL.
@@ -145,7 +146,8 @@ impl HttpProvider {
         };
         let mut found = match self.search(ctx, spec, &finder).await {
             Ok(found) => found,
-            // The search will never succeed, so proceed without the check.
+            // The search for existing objects failed permanently, so retrying is pointless. Let the
+            // create proceed without this check.
             Err(failure) if failure.class == FailureClass::Permanent => return Ok(None),
             Err(failure) => return Err(failure),
         };
@@ -160,7 +162,8 @@ impl HttpProvider {
     }
 }
 
-/// Returns the result of a create that would have overwritten an existing object.
+/// Builds the conflict that is reported when a create is refused because it would overwrite an
+/// existing object.
 pub(super) fn conflict(physical_id: String) -> Applied {
     let message = "the object already exists and was not created by this resource, so it was \
                    left unchanged. Remove the object, or set `adopt: true` to overwrite it (it \
@@ -171,8 +174,8 @@ pub(super) fn conflict(physical_id: String) -> Applied {
     }
 }
 
-/// Returns the objects that belong to the lost create, or `None` if the owner of any object is
-/// unknown.
+/// Filters the search results `found` down to the objects that belong to this instance, after an
+/// interrupted create. Returns `None` if the owner of any object cannot be determined.
 pub(super) fn filter_owned(
     ctx: &CallContext,
     spec: &HttpSpec,
@@ -196,8 +199,9 @@ pub(super) fn filter_owned(
     Ok(Some(ours))
 }
 
-/// Returns the create request with `{token}` in the body pinned to the value of the first attempt.
-/// Servers reject a different payload under the same idempotency key.
+/// Returns the create request with `{token}` in its body replaced by the first attempt's fencing
+/// token. Each retry has a new token, but must send the same body, because servers reject a
+/// different body under the same idempotency key.
 pub(super) fn with_original_token(
     ctx: &CallContext,
     spec: &HttpSpec,
@@ -239,19 +243,21 @@ pub(super) fn clear_pending_create<T>(ctx: &CallContext, result: &Result<T, Fail
         return;
     }
     let Ok(pending) = RECORDS.load::<PendingCreate>(ctx) else {
-        // The read error is reported by the next call that needs the record.
+        // Skip the cleanup if the `PendingCreate` record is unreadable. The next call that needs
+        // the record reports the error.
         return;
     };
     match pending.and_then(|pending| pending.first) {
-        // Keep the original token after a failure, because servers may also remember the key of a
-        // rejected request.
+        // After a failure, keep the first attempt's fencing token, so that a retry sends an
+        // identical body. A server may remember the idempotency key even of a rejected request, and
+        // refuse a different body for that key.
         Some(first) if effect.is_some() => {
             let pending = PendingCreate {
                 ids: None,
                 first: Some(first),
             };
-            // If the write fails, the server may reject the next attempt's payload, and that error
-            // is reported.
+            // Ignore a write error. At worst, the server rejects the next attempt's body, and that
+            // attempt reports the error.
             let _ = RECORDS.save(ctx, &pending);
         }
         _ => RECORDS.remove(ctx),

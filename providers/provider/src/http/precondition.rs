@@ -1,5 +1,6 @@
-//! Makes a PUT create conditional, so that the server itself rejects an overwrite. The read before
-//! the create is not enough, because that read may wrongly return 404.
+//! Adds `If-None-Match: *` to a create that uses PUT, so that the server refuses to overwrite an
+//! existing object. The provider also reads the URL before the create, but that read may wrongly
+//! return 404.
 
 use super::exchange::ApiResponse;
 use super::fields::differences;
@@ -14,8 +15,9 @@ use crate::request::Applied;
 pub(super) const PRECONDITION_FAILED: u16 = 412;
 
 impl HttpSpec {
-    /// Returns whether `create` could overwrite an object, and the template neither permits that nor
-    /// sets its own precondition.
+    /// Returns whether `create` needs `If-None-Match: *` to avoid overwriting an existing object.
+    /// The header is not added if the template sets `adopt`, or sets `If-Match` or `If-None-Match`
+    /// itself.
     pub(super) fn needs_precondition(&self, create: &RequestSpec) -> bool {
         let mut names = self.headers.iter().chain(&create.headers);
         let has_own = names.any(|(name, _)| {
@@ -35,8 +37,9 @@ impl HttpSpec {
 }
 
 impl HttpProvider {
-    /// Returns the result of a create whose precondition failed. The existing object is the result
-    /// of an earlier attempt if it has this instance's ownership tag and the declared values.
+    /// Handles a 412 response to a create, which means that the object already exists. If the
+    /// object has this instance's ownership tag and the declared values, an earlier attempt created
+    /// it, and the create counts as successful.
     pub(super) async fn after_failed_precondition(
         &self,
         ctx: &CallContext,

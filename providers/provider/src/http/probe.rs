@@ -42,8 +42,9 @@ impl HttpProvider {
                 return match ours.len() {
                     0 => Ok(LostCreateOutcome::Absent),
                     1 => Ok(LostCreateOutcome::Known(ours.remove(0).id)),
-                    // The server may have ignored the tag filter, so no result can safely be
-                    // claimed or deleted.
+                    // A create produces at most one object, so the server may have ignored the
+                    // ownership tag filter. Fail, because claiming or deleting any of the results
+                    // would be unsafe.
                     count => {
                         let message =
                             format!("`find` returned {count} objects; expected at most one");
@@ -53,7 +54,8 @@ impl HttpProvider {
             }
         }
         let by_key = spec.idempotency_header.is_some() && lost == Some(ActionKind::Create);
-        // Resending a PUT could overwrite an object whose owner is unknown.
+        // Resend the create with the same idempotency key, unless the create is a PUT and the
+        // search above found an object of unknown owner. The PUT could overwrite that object.
         if by_key && (finder.is_none() || create.method != "PUT") {
             return self.resend_create(ctx, spec, create).await;
         }
@@ -90,8 +92,8 @@ impl HttpProvider {
         if !action.expects(response.status) {
             return Err(without_effect(response.failure("find")));
         }
-        // A successful read of a known URL proves existence regardless of the body. A `find`
-        // response must be valid JSON.
+        // A `find` response must be valid JSON, because its body lists the objects. For a read of
+        // the object's own URL, the status alone proves that the object exists, so accept any body.
         let body = match finder.lists {
             true => response.parsed("find")?,
             false => response.json(),
@@ -126,7 +128,8 @@ impl HttpProvider {
         let response = self.send(ctx, spec, &create, None).await?;
         if !create.expects(response.status) {
             return match response.status {
-                // The collection itself does not exist, so the object cannot exist.
+                // The URL to which creates are sent does not exist, so the object cannot exist
+                // either.
                 404 | 410 => Ok(LostCreateOutcome::Absent),
                 // Ambiguous: the server may have rejected the first request too, or may have
                 // created the object and now rejects the reused key or the duplicate name.

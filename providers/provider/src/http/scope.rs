@@ -21,7 +21,8 @@ impl HttpSpec {
         let (location, user) = match Url::parse(&url) {
             Ok(mut url) => {
                 let user = url.username().to_owned();
-                // These fail only for a URL that cannot contain credentials.
+                // Strip the credentials from the URL. The setters fail only for a URL that cannot
+                // contain credentials, so ignore their errors.
                 let _ = (url.set_username(""), url.set_password(None));
                 (url.as_str().trim_end_matches('/').to_owned(), user)
             }
@@ -29,8 +30,9 @@ impl HttpSpec {
         };
         let location = match action.body.as_ref().filter(|_| !self.is_addressed_by_url()) {
             Some(body) if contains_tag_placeholder(&body.to_string()) => return IdScope::Instance,
-            // Include the body in the location. An RPC-style API serves all collections at one URL,
-            // and the body selects the collection.
+            // The URL alone does not identify the object, so make the request body part of the id's
+            // scope. An RPC-style API serves all collections at the same URL, and the body selects
+            // the collection.
             Some(body) => json!([location, body]).to_string(),
             None => location,
         };
@@ -39,8 +41,9 @@ impl HttpSpec {
             .filter(|(name, _)| !TRANSPORT_HEADERS.contains(&name.as_str()))
             .collect();
         headers.sort();
-        // With `adopt`, leave the account empty so that it matches every account. `adopt` claims
-        // any visible object, so resources with different credentials may have the same object.
+        // Equal ids normally conflict only if the credentials (`account`) are equal too. With
+        // `adopt`, resources with different credentials may claim the same object, so leave
+        // `account` empty, which matches any credentials.
         let account = match self.adopt || (headers.is_empty() && user.is_empty()) {
             true => String::new(),
             false => json!([user, headers]).to_string(),
@@ -53,8 +56,9 @@ impl HttpSpec {
         self.needs_id() || self.create.as_ref().is_some_and(|it| it.method == "PUT")
     }
 
-    /// Returns the request that identifies the object. Returns `None` if the resource only reads or
-    /// only sends a POST, because it then owns no object that a later request could modify.
+    /// Picks the configured request whose URL or body best identifies the remote object, preferring
+    /// a request that uses `{id}`. Returns `None` if the resource only reads or only sends a POST.
+    /// Such a resource owns no object that a later request could modify.
     fn addressing_action(&self) -> Option<&RequestSpec> {
         let create = self.create.as_ref()?;
         let later = || {

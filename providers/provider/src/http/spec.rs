@@ -46,8 +46,8 @@ pub(super) struct HttpSpec {
     /// The declared body fields that the server returned after the last write. If such a field
     /// disappears, the object has drifted.
     pub(super) seen_fields: Vec<String>,
-    /// The body of a lost create, with null in place of the values that are no longer known. Only
-    /// used to locate the ownership tag, and never sent.
+    /// The request body of an interrupted create, with null for each value that is no longer known.
+    /// Never sent. The body only shows which field of the remote object holds the ownership tag.
     #[serde(skip)]
     pub(super) partial_body: Option<Value>,
 }
@@ -143,8 +143,9 @@ impl HttpSpec {
         }
     }
 
-    /// Returns the request whose own body describes the desired state, with its property name.
-    /// Returns `None` if the top-level `body` does.
+    /// Returns the request whose `body` describes the object's desired state, along with its name,
+    /// `update` or `create`. The body of `update` takes precedence, then the resource's top-level
+    /// `body`, then the body of `create`. Returns `None` if neither request supplies the state.
     pub(super) fn desired_request(&self) -> Option<(&'static str, &RequestSpec)> {
         let update = self.update.as_ref().map(|request| ("update", request));
         let create = self.create.as_ref().filter(|_| self.body.is_none());

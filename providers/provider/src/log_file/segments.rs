@@ -15,7 +15,8 @@ use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 /// The prefix of an encrypted line. The leading NUL byte never occurs in base64.
 const SEALED_PREFIX: &[u8] = b"\0sealed:";
 
-/// An encrypted line, or the plaintext between encrypted lines.
+/// A piece of a log file: either a single encrypted line, or a run of unencrypted output. A file
+/// can contain both.
 pub(super) struct LogSegment<'a> {
     pub(super) stored: &'a [u8],
     /// The plaintext length of the segment. 0 for a truncated encrypted line.

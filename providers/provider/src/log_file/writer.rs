@@ -189,7 +189,8 @@ impl DiscardedBytes {
 
     fn add(&mut self, bytes: u64) -> io::Result<()> {
         self.bytes += bytes;
-        // The count never decreases, so the new digits overwrite all old digits.
+        // Overwrite the file without truncating. The count never decreases, so the new number has
+        // at least as many digits as the old number.
         self.file.rewind()?;
         self.file.write_all(self.bytes.to_string().as_bytes())
     }

@@ -187,7 +187,8 @@ fn redacted_url(url: &str) -> String {
     let Ok(mut parsed) = Url::parse(url) else {
         return "the health check URL".to_owned();
     };
-    // Fails only for a URL that cannot contain credentials.
+    // Ignore errors. These setters fail only for a URL that cannot contain credentials in the first
+    // place.
     let _ = parsed
         .set_username("")
         .and_then(|()| parsed.set_password(None));

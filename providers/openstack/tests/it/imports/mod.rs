@@ -34,7 +34,8 @@ fn assert_only_tagged(writes: &[String], type_name: &str) {
     }
 }
 
-/// Whether the physical id ends with a name that is generated for each instance.
+/// Whether the type's physical id ends with a name generated for the instance. Importing such a
+/// resource as a new instance changes its id.
 fn has_generated_id(type_name: &str) -> bool {
     let suffixes = ["RoleAssignment", "ExtraRouteSet", "QoSAssociation"];
     suffixes.iter().any(|suffix| type_name.ends_with(suffix))
@@ -81,8 +82,8 @@ async fn every_type_is_found_after_a_lost_cluster_and_imports_with_an_empty_plan
         }
         imported.push(resource);
     }
-    // A delete fails if an earlier delete leaked a dependent object, such as a server's implicit
-    // port.
+    // These deletes also check for leaks. For example, if deleting a server left its port behind,
+    // deleting the network would fail.
     for resource in imported.into_iter().rev() {
         resource.delete().await;
     }
@@ -274,8 +275,9 @@ async fn an_imported_rule_is_removed_when_it_leaves_the_template() {
     assert_eq!(open_ports(&group).await, BTreeSet::from([80, 443]));
     assert_eq!(group.drift().await, NO_DRIFT);
 
-    // Cause drift by deleting the remaining imported rule through the previous owner. Copy the
-    // attributes first, so that its ownership check accepts the new tag.
+    // Cause drift by using `original`, the resource that owned the group before the import, to
+    // delete the rule for port 443. First give `original` the current attributes, which contain the
+    // new ownership tag. Otherwise its update would be refused.
     original.made.attributes.clone_from(&group.made.attributes);
     original.declared["rules"] = rules(&[80]);
     original.update().await;

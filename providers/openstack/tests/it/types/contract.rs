@@ -1,4 +1,5 @@
-//! Checks the guarantees that every type gives, for the services that a cloud may lack.
+//! Shared checks of lifecycle, drift repair, recovery from a lost create response, and adoption.
+//! Used for the resource types of optional OpenStack services, such as Aodh.
 
 use anneal_openstack_fake::Fault;
 use anneal_provider::{FailureEffect, ObjectState, Observed, PlannedAction, Provider};

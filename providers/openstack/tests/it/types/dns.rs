@@ -21,7 +21,8 @@ async fn zone_keeps_the_contract() {
     let Some(cloud) = cloud_with(ZONE).await else {
         return;
     };
-    // The longest description leaves no room for the ownership tag.
+    // Use a description of Designate's maximum length, so that the provider must truncate the text
+    // to fit the ownership tag.
     let initial = json!({ "ttl": 300, "description": "é".repeat(160) });
     let changed = json!({ "ttl": 600, "email": "b@example.org" });
     let zone = lifecycle(

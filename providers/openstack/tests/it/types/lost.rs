@@ -150,7 +150,8 @@ async fn lost_create_is_found_and_not_duplicated() {
         let failure = cloud.try_create(&name, type_name, &properties).await;
         let failure = failure.expect_err("the response should be lost");
         let existing = match failure.verdict {
-            // The object's ID is already known, so no probe is needed.
+            // This failure carries the ID of the partially created object, so the test need not
+            // probe for the object.
             FailureEffect::LeftBehind(made) => *made,
             FailureEffect::Unknown => found(cloud.probe(&name, type_name, &properties).await).made,
             verdict => panic!("{type_name}: {verdict:?}"),

@@ -129,7 +129,8 @@ async fn container_that_appears_during_a_create_is_never_claimed() {
         let probed = cloud.probe("late", CONTAINER, &declared).await;
         assert!(matches!(probed, Observed::Absent { .. }), "{probed:?}");
     }
-    // The owner can delete its container only if the tag is intact.
+    // Check that the failed creates did not overwrite the container's ownership tag. If they had,
+    // this delete would leave the container in place.
     owner.delete().await;
     assert_none_left(&cloud, "containers");
 
@@ -167,7 +168,9 @@ async fn objects_are_deleted_only_with_purge_on_delete() {
     let Some(cloud) = cloud_with(CONTAINER).await else {
         return;
     };
-    // A handle's container is the only place where the test can upload objects without a token.
+    // To get a non-empty container, create a signal handle, upload two signals and import the
+    // handle's container. Its temporary URL is the test's only way to upload without a Keystone
+    // token.
     let (handle, _) = handle(&cloud, &["{}", "{}"]).await;
     let mut container = handle.in_new_cluster();
     container.type_name = CONTAINER;
@@ -247,7 +250,8 @@ async fn signal_fails_on_a_failure_or_an_invalid_upload() {
     fails_with(foreign, "not a valid SwiftSignalHandle").await;
 }
 
-/// The fake cloud accepts a signature for any object, which lets the test set up Heat's layout.
+/// Heat stores several signal handles in the same container. The test imitates that by changing the
+/// object name in a signed URL, which only the fake cloud accepts.
 #[tokio::test]
 async fn handle_from_heat_keeps_its_url_and_deletes_only_its_own_signals() {
     let Some(cloud) = cloud_with(CONTAINER).await.filter(|it| it.fake.is_some()) else {

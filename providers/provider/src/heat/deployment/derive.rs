@@ -21,7 +21,8 @@ const ID_CHARACTERS: usize = 32;
 /// The input that holds the lifecycle action.
 const ACTION: &str = "deploy_action";
 
-/// The property in which the engine passes the full config if `config` holds only the config's text.
+/// Name of an extra property that the engine adds when the `config` property holds only a config's
+/// text. Its value is the full config definition, including inputs and outputs.
 const FULL_CONFIG: &str = "config.definition";
 
 /// The input, and the attribute, that holds the id of the server.
@@ -101,8 +102,9 @@ impl DeploymentSpec {
         let mut body = config.remove("config").unwrap_or_else(|| "".into());
         let is_component = config.get("group").is_some_and(|it| it == "component");
         let component_actions = is_component.then(|| complete_component(&mut body));
-        // A software component normally determines the actions on which it runs. A config with an
-        // `id` is an exception: it comes from the deployments API, whose client chooses the action.
+        // For a software component, the actions listed in its configs override the deployment's
+        // `actions` property. The exception is a config with an `id`: such a config comes from the
+        // deployments API, whose client chooses the action.
         let component_actions = component_actions.filter(|_| !config.contains_key("id"));
         let actions = component_actions.unwrap_or_else(|| {
             parse_actions(given(properties, "actions").unwrap_or(&default_actions()))
@@ -140,7 +142,8 @@ impl DeploymentSpec {
         }
     }
 
-    /// Returns the deployment's own inputs, followed by the standard inputs.
+    /// Returns the inputs from the template, followed by the `deploy_*` inputs that every
+    /// deployment receives, such as `deploy_server_id`.
     fn all_inputs(
         &self,
         ctx: &CallContext,
@@ -176,7 +179,8 @@ impl DeploymentSpec {
         signals: (&str, &str),
         server: (&str, &Value),
     ) -> Value {
-        // Each action needs a new id, because an agent runs each id only once.
+        // Derive a new config id for each action, because the server's agent skips any config whose
+        // id it has already run.
         let (key, token) = (&ctx.idempotency_key, ctx.fencing_token);
         let seed = format!("{key} {token} {} {}", action.as_str(), server.0);
         let id = self
@@ -200,14 +204,16 @@ impl DeploymentSpec {
     }
 }
 
-/// Returns the properties that the template declares.
+/// Returns `properties` without `FULL_CONFIG` and `SUSPENDED`, which come from the engine instead
+/// of the template.
 pub(super) fn declared(properties: &Values) -> Values {
     let mut declared = properties.clone();
     declared.retain(|name, _| name != FULL_CONFIG && name != SUSPENDED);
     declared
 }
 
-/// Returns the text that `get_resource` gives for a full config.
+/// Extracts the script or config text from a full config definition. The result equals what
+/// `get_resource` returns for the config resource.
 pub(super) fn config_text(config: &Value) -> Option<String> {
     let body = config.get("config")?;
     let component = body
@@ -223,7 +229,8 @@ pub(super) fn config_text(config: &Value) -> Option<String> {
 fn config_of(properties: &Values) -> Map<String, Value> {
     match given(properties, FULL_CONFIG).or_else(|| given(properties, "config")) {
         Some(Value::Object(config)) => config.clone(),
-        // `config` is an inline script instead of a config definition.
+        // The `config` property holds an inline script, so wrap the script in a minimal config
+        // definition.
         Some(other) => [("config".to_owned(), other.clone())].into_iter().collect(),
         None => Map::new(),
     }
@@ -238,8 +245,8 @@ fn parse_actions(list: &Value) -> Vec<DeployAction> {
     names.filter_map(DeployAction::parse).collect()
 }
 
-/// Gives each config of a component the `actions` key that the agent requires, and returns the
-/// actions of all configs.
+/// Sets `actions` to `CREATE` and `UPDATE` in each entry of a software component's `configs` that
+/// lacks the key, which the server's agent requires. Returns the actions of all entries.
 fn complete_component(body: &mut Value) -> Vec<DeployAction> {
     let configs = body.get_mut("configs").and_then(Value::as_array_mut);
     let configs = configs.into_iter().flatten();
@@ -254,7 +261,8 @@ fn complete_component(body: &mut Value) -> Vec<DeployAction> {
     all
 }
 
-/// Removes the config's inputs or outputs, and returns each with the `type` that hooks expect.
+/// Takes the list `key` (`inputs` or `outputs`) out of `config`. Entries without a `type` get
+/// `String`, because the hooks that run the config on the server expect that field.
 fn take_variables(config: &mut Map<String, Value>, key: &str) -> Vec<Value> {
     let Some(Value::Array(mut variables)) = config.remove(key) else {
         return Vec::new();
@@ -290,8 +298,9 @@ fn as_string(value: &Value) -> Value {
     }
 }
 
-/// Removes the config's inputs and returns them with their values, followed by the values that have
-/// no declaration.
+/// Takes the input declarations out of `config`, and returns them with their values from
+/// `input_values`. Entries of `input_values` that the config does not declare are appended as
+/// `String` inputs.
 fn take_inputs(config: &mut Map<String, Value>, properties: &Values) -> Vec<Value> {
     let declared = take_variables(config, "inputs");
     let values = given(properties, "input_values").and_then(Value::as_object);

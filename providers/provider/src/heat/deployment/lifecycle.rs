@@ -44,8 +44,8 @@ fn start(
 /// The arguments for suspending or resuming a deployment during an update.
 pub(super) struct SuspensionRequest<'a> {
     pub(super) is_suspended: bool,
-    /// Whether the server is guaranteed to keep running until its agent has run the `SUSPEND`
-    /// config. If not, that config is skipped.
+    /// Whether the server is suspended only after this deployment, so that its agent can still run
+    /// the `SUSPEND` config. If `false`, that config is skipped.
     pub(super) is_ordered: bool,
     /// The signals received so far, or `None` if the deployment was not waiting for signals. With
     /// `None`, an unfinished `SUSPEND` or `RESUME` run starts again.
@@ -83,7 +83,8 @@ pub(super) fn follow_suspension(
     Ok(is_complete)
 }
 
-/// Publishes the `DELETE` config, or completes the delete if no agent has to answer.
+/// Starts deleting a software deployment by publishing its `DELETE` config to the servers' agents.
+/// Finishes immediately if the deployment has no such config or does not wait for signals.
 pub(super) fn start_delete(ctx: &CallContext, prior: Prior<'_>) -> Applied {
     let Some(mut state) = from_private::<DeploymentState>(prior.private) else {
         return Applied::Deleted;
@@ -94,8 +95,8 @@ pub(super) fn start_delete(ctx: &CallContext, prior: Prior<'_>) -> Applied {
     start(ctx, &mut state, &spec, DeployAction::Delete);
     Applied::Waits {
         made: state.to_object(id_of(ctx, Some(prior)), Values::new()),
-        // End the wait immediately, so that `continue_delete` checks whether the server still
-        // exists.
+        // Use a zero timeout, so that `continue_delete` is called right away and checks whether the
+        // server still exists. A deleted server would never send a signal.
         longest: Some(Duration::ZERO),
     }
 }

@@ -77,7 +77,7 @@ fn latest_signal<'s>(
 ) -> Option<&'s Signal> {
     let since = run.since.get(name).copied().unwrap_or_default();
     let is_relevant = |signal: &&Signal| signal.number > since && (!group || signal.id == *name);
-    // A later signal overrides earlier signals.
+    // If the server sent several signals for its current config, only the newest counts.
     signals
         .iter()
         .filter(is_relevant)

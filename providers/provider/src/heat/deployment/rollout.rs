@@ -1,4 +1,5 @@
-//! Runs a deployment for `CREATE` and `UPDATE`.
+//! Creates or updates a software deployment: publishes a config for each server, and checks whether
+//! the servers have signalled their results.
 
 use super::derive::{DeployAction, DeploymentSpec, action_of};
 use super::outcome::{evaluate_signals, has_failed};
@@ -12,7 +13,8 @@ pub(super) struct PreviousDeployment<'a> {
     pub(super) state: &'a DeploymentState,
     /// The signals received so far. `None` if the run is not waiting for signals.
     pub(super) signals: Option<&'a [Signal]>,
-    /// The attributes, if the run completed without a failure.
+    /// The deployment's attributes, including the outputs that its servers reported. `None` unless
+    /// the previous deployment completed successfully.
     pub(super) results: Option<&'a Values>,
     /// Whether `servers` is the only changed property.
     pub(super) only_servers_changed: bool,
@@ -81,7 +83,8 @@ pub(super) fn deploy(
     if state.run.configs.is_empty() || !spec.awaits_signal {
         return Ok(Some(Values::new()));
     }
-    // Earlier signals still count for servers that were not redeployed.
+    // Evaluate the signals that were already received. A server whose config is unchanged does not
+    // run the config again, so its earlier signal still counts.
     match before.and_then(|before| Some((before.signals?, before.is_group))) {
         Some((signals, is_group)) => evaluate_signals(signals, &state.run, is_group),
         None => Ok(None),

@@ -18,14 +18,14 @@ use crate::signal_token::signal_token;
 
 const SIGNAL_TOKEN: &str = "signal_token";
 
-/// The configs that were published to the agents, by server name. A deployment to a single server
-/// uses the empty name.
+/// A single execution of a software deployment: the configs published for the servers' agents to
+/// run. The maps are keyed by server name, which is empty for a single-server deployment.
 #[derive(Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(super) struct Run {
     #[serde(rename = "to_do")]
     pub(super) configs: Map<String, Value>,
-    /// The fencing token at which each server's config was published. Signals with lower numbers
-    /// refer to an earlier config.
+    /// For each server, the fencing token of the call that published its config. A signal counts
+    /// only if its `number` is higher. Other signals are responses to an earlier config.
     pub(super) since: BTreeMap<String, u64>,
     /// The outputs that the config declares.
     pub(super) outputs: Vec<Value>,
@@ -50,13 +50,15 @@ pub(super) struct DeploymentState {
     signal_url: String,
     /// The server ids, by name.
     pub(super) servers: Map<String, Value>,
-    /// The latest run for `CREATE` or `UPDATE`.
+    /// The configs that were last published to the servers for a `CREATE` or `UPDATE` action.
     #[serde(flatten)]
     pub(super) run: Run,
-    /// A later run for another action, which agents receive in place of `run`.
+    /// The configs published for a `SUSPEND`, `RESUME` or `DELETE` that followed `run`. If set, the
+    /// servers' agents receive these configs instead of those in `run`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lifecycle: Option<LifecycleRun>,
-    /// The config to run on `DELETE`. A delete request carries no properties.
+    /// The config that the servers run when the deployment is deleted. Stored in advance, because a
+    /// delete request does not include the resource's properties.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) on_delete: Option<DeploymentSpec>,
     #[serde(default)]
@@ -66,8 +68,8 @@ pub(super) struct DeploymentState {
 }
 
 impl DeploymentState {
-    /// Returns the state for these properties, without any run. The signal token and the suspension
-    /// carry over from `previous`.
+    /// Creates the state of a deployment that has not published a config to any server yet. The
+    /// signal token, the signal URL and the suspended flag are copied from `previous`.
     pub(super) fn new(
         ctx: &CallContext,
         (type_name, properties): (&str, &Values),
@@ -120,7 +122,9 @@ impl DeploymentState {
         let mut attributes = results;
         attributes.insert(DEPLOYMENTS.to_owned(), Value::Object(configs.collect()));
         attributes.insert(SIGNAL_TOKEN.to_owned(), self.token.clone().into());
-        // The member finds a server's deployments in other stacks through this attribute.
+        // For a single-server deployment, whose server is stored under the empty name, expose the
+        // server id as an attribute. The cluster uses the attribute to find deployments that target
+        // a server from another stack.
         if let Some(server) = self.servers.get("") {
             attributes.insert(SERVER_ID.to_owned(), server.clone());
         }
