@@ -100,7 +100,7 @@ impl Previous<'_> {
 }
 
 /// Updates the server's own ports in place to match their changed entries in the `networks`
-/// property. A port that cannot be reused gives up its IP addresses.
+/// property. A port that cannot be reused is detached if another entry needs its IP or MAC address.
 pub(super) async fn update(
     call: &Call<'_>,
     server: &str,
