@@ -199,8 +199,9 @@ pub trait Provider: Send + Sync {
         ))
     }
 
-    /// Returns the set of objects among which the instance's physical id is unique, so that equal
-    /// ids mean the same object. Defaults to all objects of the type. Must not block.
+    /// Returns the scope in which the instance's physical id is unique. The scope determines
+    /// whether two instances with the same id refer to the same object. By default, an id is unique
+    /// among all objects of its type. Must not block.
     fn id_scope(&self, _request: IdScopeRequest<'_>) -> IdScope {
         IdScope::Type
     }
