@@ -16,19 +16,22 @@ use crate::diagnostics::error_summary;
 use crate::schema::{FromWire, FunctionSchema, Schema};
 use crate::wire::{Diagnostic, Function, ServerCapabilities, v5, v6};
 
-/// The schema cache directory within the host directory.
+/// The subdirectory of the host directory in which provider schemas are cached.
 const CACHE_DIR: &str = "provider-schemas";
 /// Version of the cache format. Increase the version when older cache files become unusable.
 const CACHE_VERSION: &str = "3";
-/// File name of the index. No type name starts with `$`.
+/// Name of the file that lists the cached schemas. The `$` prefix cannot collide with the name of a
+/// resource type.
 const INDEX: &str = "$names";
 
 /// The purpose of a cached schema.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum SchemaKind {
-    /// The provider configuration. The name is empty.
+    /// The schema of the provider configuration. A provider has only one such schema, which is
+    /// looked up with an empty name.
     Config,
-    /// The `provider_meta` block. The name is empty.
+    /// The schema of the `provider_meta` block. A provider has at most one such schema, which is
+    /// looked up with an empty name.
     Meta,
     /// A managed resource type.
     Resource,
@@ -36,7 +39,7 @@ pub enum SchemaKind {
     DataSource,
     /// An ephemeral resource type.
     Ephemeral,
-    /// The filter of a request to list a resource type.
+    /// The schema of the filter arguments for listing the objects of a resource type.
     List,
     /// A provider function. See [`SchemaCache::function`].
     Function,
@@ -71,7 +74,7 @@ pub enum FetchSchemasError {
     Write {
         /// The cache directory.
         folder: PathBuf,
-        /// The cause.
+        /// The I/O error that prevented writing the cache.
         error: io::Error,
     },
 }
@@ -146,8 +149,8 @@ impl SchemaCache {
     pub fn open(host_dir: &Path, sha256: &str) -> Option<Self> {
         let folder = folder(host_dir, sha256);
         let index = Index::decode(&*std::fs::read(folder.join(INDEX)).ok()?).ok()?;
-        // This check also rejects an empty index file, which decodes successfully with protocol
-        // version 0.
+        // Treat an unsupported protocol version as a cache miss. This also covers an empty index
+        // file, which protobuf decodes successfully with version 0.
         let version = Version::of(index.protocol)?;
         Some(Self {
             folder,

@@ -36,8 +36,9 @@ pub const TERRAFORM_VERSION: &str = "1.11.0";
 /// Forgetting a key only causes a repeated acknowledgement.
 const ACKNOWLEDGED_MAX: usize = 50_000;
 
-/// Idle time after which a session is closed. Longer than the refresh interval, because restarting
-/// the largest providers takes seconds.
+/// Idle time after which the connection to a plugin is closed. Longer than the interval between
+/// drift checks, so that the plugin keeps running from one check to the next. Restarting the
+/// largest providers takes seconds.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Idle timeout for plugins whose credentials are renewed regularly. Each renewal starts a new
@@ -48,9 +49,11 @@ const RENEWED_IDLE_TIMEOUT: Duration = Duration::from_secs(10);
 pub(crate) struct Session {
     pub(crate) program: Arc<InstalledPlugin>,
     pub(crate) client: Client,
-    /// The resource identity schemas, by resource type.
+    /// The identity schema of each resource type that has one. In Terraform, an identity is the set
+    /// of attributes that uniquely identifies a remote object.
     pub(crate) identities: BTreeMap<String, IdentitySchema>,
-    /// Idempotency keys that have already been acknowledged.
+    /// The idempotency keys of the calls whose stored responses this session has already asked the
+    /// supervisor to discard. Avoids repeating those requests.
     acknowledge: Mutex<HashSet<String>>,
     /// Whether the session has been used since the last idle check.
     is_used: AtomicBool,
@@ -61,7 +64,9 @@ pub(crate) struct Session {
 }
 
 impl Session {
-    /// Returns whether `older` has credentials that this session's credentials replace.
+    /// Returns whether this session makes the session `older` obsolete. That is the case if this
+    /// session has renewed credentials for the same provider configuration, or a changed user or
+    /// environment for the same namespace.
     fn supersedes(&self, older: &Self) -> bool {
         let sandboxes = self.sandbox.as_ref().zip(older.sandbox.as_ref());
         (self.renewed_name.is_some() && self.renewed_name == older.renewed_name)
@@ -82,8 +87,8 @@ impl Session {
             !taken.insert(key.to_owned())
         };
         if !is_acknowledged && let Err(error) = self.client.acknowledge(key).await {
-            // The failure is harmless, because the next engine to load the object sends the
-            // acknowledgement again.
+            // Only log the error. The supervisor keeps its copy of the response for now, and the
+            // next engine that loads the object sends the acknowledgement again.
             tracing::debug!(key, %error, "failed to acknowledge a stored provider response");
         }
     }
@@ -111,13 +116,14 @@ pub(crate) struct CallEnvironment {
     host_dir: Arc<Path>,
     seals: Seals,
     sandbox: Sandbox,
-    /// Previews use separate sessions, because they lack the keys to decrypt stored responses.
+    /// Whether the call is a preview. Previews do not share sessions with other calls, because a
+    /// preview's session has no keys to decrypt the responses that the supervisor stores.
     is_preview: bool,
 }
 
 impl CallEnvironment {
-    /// Returns the environment for previews and validation, which have no call context and apply no
-    /// changes.
+    /// Returns the settings for previews and validation. These operations apply no changes and have
+    /// no `CallContext`, so they use the default host directory and no encryption keys.
     pub(crate) fn for_preview() -> Self {
         Self {
             host_dir: Arc::from(default_host_dir()),
@@ -157,7 +163,8 @@ impl Sessions {
 
     /// Sets the members from which missing plugins are downloaded.
     pub(crate) fn borrow_from(&self, lenders: Arc<dyn PluginPeers>) {
-        // Members in the same process share a plugin directory, so the first value is sufficient.
+        // Ignore every call after the first. Members that run in the same process share a plugin
+        // directory, so a single download source serves them all.
         let _ = self.lenders.set(lenders);
     }
 
@@ -340,7 +347,8 @@ async fn identity_schemas(
 ) -> Result<BTreeMap<String, IdentitySchema>, Failure> {
     match client.identity_schemas().await {
         Ok(response) => Ok(response.identity_schemas),
-        // The provider predates resource identity.
+        // Providers that are older than Terraform's resource identity feature reject this call.
+        // Treat them as having no identity schemas.
         Err(CallError::Refused { .. }) => Ok(BTreeMap::new()),
         Err(error) => Err(call_failure(&program.name, &error)),
     }
@@ -373,8 +381,8 @@ async fn configure(
         .await;
     let configured = configured.map_err(|error| call_failure(name, &error))?;
     match error_summary(&configured.diagnostics) {
-        // Retry, because the cause may be external, such as expired credentials or a service
-        // outage.
+        // Report the provider's error as transient, so that the engine retries. The cause may be
+        // external, such as expired credentials or a service outage.
         Some(provider_error) => Err(Failure {
             class: FailureClass::Transient,
             ..refused(provider_error)

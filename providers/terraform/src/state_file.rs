@@ -80,7 +80,7 @@ pub struct Resource {
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub each: Option<String>,
     /// The provider configuration, such as `provider["registry.terraform.io/hashicorp/aws"].west`.
-    /// Empty if the instances name their providers.
+    /// Empty if each entry of `instances` has its own `provider` field instead.
     #[serde(default, skip_serializing_if = "String::is_empty")]
     pub provider: String,
     /// The objects that belong to the resource.

@@ -25,12 +25,13 @@ pub(crate) struct StoredObject {
     /// supervisor discard its copy of the response.
     #[prost(string, tag = "5")]
     pub(crate) key: String,
-    /// The provider's [`Realm`](crate::realm::Realm) when this record was written. Empty if
-    /// unknown.
+    /// The [`Realm`](crate::realm::Realm) (region, project or account) that the provider targeted
+    /// when this record was written. Empty if unknown.
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
-    /// The object's alternative state, assuming that its last update took effect despite returning
-    /// an error. Same format as `state`. Empty if the outcome of that update is known.
+    /// The state that the object has if its last update took effect despite returning an error.
+    /// `state`, which has the same format, assumes that the update did not. Empty if the outcome of
+    /// the last update is known.
     #[prost(string, tag = "7")]
     pub(crate) unconfirmed: String,
     /// Set after a failure, to prevent automatic retries from replacing the object.
@@ -48,8 +49,9 @@ pub(crate) struct StoredObject {
 /// configuration or the provider changes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplaceGuard {
-    /// The digest of the provider's executable and the resource's configuration, or `*` after a
-    /// failed provisioner.
+    /// A digest of the provider's executable and the resource's configuration at the time of the
+    /// failure. Replacement is blocked only while this digest is unchanged. After a failed
+    /// provisioner, the value is `*`, which matches any digest.
     #[prost(string, tag = "1")]
     pub(crate) request: String,
     /// The failure, as it is reported to the operator.

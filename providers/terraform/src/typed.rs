@@ -43,7 +43,9 @@ pub fn configuration(
 
 struct ConfigBuilder<'a> {
     unknown: &'a [PropertyPath],
-    /// The recorded types of the top-level arguments that have dynamic parts.
+    /// The actual types of the top-level arguments that the schema declares as wholly or partly
+    /// dynamic. JSON cannot express these types, so the Terraform configuration records them
+    /// separately.
     types: Option<&'a Json>,
     found: Vec<Diagnostic>,
 }

@@ -1,7 +1,7 @@
-//! The wire and state file encodings of Terraform values.
+//! Encodes and decodes Terraform values for the plugin protocol and for state files.
 //!
-//! [`Type`] and [`Value`] are shared with the configuration language. All encodings ignore marks.
-//! This module does not depend on schemas.
+//! [`Type`] and [`Value`] are shared with the configuration language. Marks on a value, such as
+//! "sensitive", are not encoded. This module does not depend on schemas.
 
 mod build;
 mod decode;
@@ -57,7 +57,8 @@ pub trait ValueExt: Sized {
     /// Decodes a value received from a provider. A missing or empty message decodes as null.
     fn from_wire(wire: Option<&DynamicValue>, of: &Type) -> Result<Self, Malformed>;
 
-    /// Encodes the value for a provider. Where `of` is dynamic, the value's own type is included.
+    /// Encodes the value for a provider according to the schema type `of`. Wherever `of` allows any
+    /// type (dynamic), the actual type is encoded along with the value.
     fn to_wire(&self, of: &Type) -> Result<DynamicValue, Malformed>;
 
     /// Decodes a value from state file JSON. Missing attributes become null.

@@ -249,7 +249,7 @@ pub struct ServerCapabilities {
     pub move_resource_state: bool,
 }
 
-/// Optional protocol features that the host supports.
+/// Optional protocol features that the client (Anneal) supports and advertises to the provider.
 #[derive(Clone, Copy, PartialEq, Message)]
 pub struct ClientCapabilities {
     #[prost(bool, tag = "1")]

@@ -20,7 +20,8 @@ pub(crate) struct WorkingDirectory {
 }
 
 impl WorkingDirectory {
-    /// Returns `wanted`, or an initially empty substitute if this host has no such directory.
+    /// Selects `wanted` as the plugin's working directory. If `wanted` does not exist on this host,
+    /// selects a substitute below `host_dir`, which is created empty on first use.
     pub(crate) fn resolve(host_dir: &Path, wanted: &Path) -> io::Result<Self> {
         let mut path = wanted.to_owned();
         if !path.is_dir() {
@@ -44,8 +45,9 @@ impl WorkingDirectory {
             return Self::resolve(host_dir, wanted);
         };
         let resolved = sandbox.as_user(|| match Self::existing(wanted.to_owned()) {
-            // Substitute an empty directory only if the wanted directory is missing. If it is
-            // merely inaccessible, a substitute would make the plugin see its files as deleted.
+            // Use an empty substitute directory only if `wanted` does not exist. If `wanted` exists
+            // but the user cannot access it, fail instead: in an empty directory, the plugin would
+            // conclude that its files had been deleted.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Self::resolve(&user.home, wanted)
             }

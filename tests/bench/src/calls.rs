@@ -84,8 +84,8 @@ pub fn run(flags: &Flags) -> Result<(), String> {
 fn run_operation(testbed: &Testbed, operation: &str) -> Result<Duration, String> {
     let mut args = vec!["stack", operation, STACK];
     if operation != "delete" {
-        // Disable drift checks. They do not count towards the concurrency limit for actions, but
-        // the cloud would count their calls as if they did.
+        // Disable drift checks. Their reads are exempt from the engines' concurrency limit, so the
+        // concurrency that the simulated cloud measures could appear to exceed that limit.
         args.extend(["-f", TEMPLATE, "--observe-interval", "0"]);
     }
     testbed.timed_with_wait(&args)

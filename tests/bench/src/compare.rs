@@ -49,7 +49,8 @@ pub struct Flags {
     cluster: ClusterFlags,
 }
 
-/// A cost in consecutive runs of both builds, as `(current, released)`.
+/// Measurements of a single metric, such as CPU time. Each round of the benchmark adds a `(current
+/// build, released build)` pair.
 struct PairedSamples(Vec<(f64, f64)>);
 
 impl PairedSamples {
@@ -102,12 +103,13 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     }
 }
 
-/// Prints the rows of a shape, and returns the costs whose ratio is too high.
+/// Benchmarks both builds on a graph shape, and prints a table row per operation. Returns the
+/// metrics for which the ratio of the current to the released build exceeds `--max-ratio`.
 fn compare_shape(flags: &Flags, shape: Shape, released: &Build) -> Result<Vec<String>, String> {
     let builds = [&Build::current(), released];
     let mut runs = [Vec::new(), Vec::new()];
     for round in 0..flags.rounds {
-        // The builds take turns to go first.
+        // Run the current build first in even rounds, and the released build first in odd rounds.
         for build in [round % 2, 1 - round % 2] {
             runs[build].push(measure(flags, shape, builds[build])?);
         }
@@ -151,7 +153,8 @@ mod tests {
 
     #[test]
     fn ratio_compares_runs_of_the_same_round() {
-        // The machine slowed down during the second round.
+        // The current build takes half the time of the released build. In the second round, the
+        // machine slows down between the two runs, which must not distort the ratio.
         let samples = PairedSamples(vec![(1.0, 2.0), (4.0, 2.0), (4.0, 8.0)]);
         assert_eq!(samples.describe("s"), "0.50 (4.0 / 2.0 s)");
     }

@@ -36,7 +36,7 @@ pub struct Flags {
         default_value = "flat,layers,tree,chain,sink,source,dag,group"
     )]
     shapes: Vec<Shape>,
-    /// Shapes to also measure at sizes above 100,000 resources
+    /// Graph shapes to measure at sizes above 100,000 resources. Other shapes skip those sizes
     #[arg(
         long,
         value_enum,

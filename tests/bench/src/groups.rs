@@ -27,7 +27,7 @@ pub struct Flags {
     /// Number of nested templates in the large group
     #[arg(long, default_value_t = 100_000, value_parser = at_least_one())]
     resources: usize,
-    /// Number of members to add to each group in each way
+    /// Number of members to add to each group with each method (update, patch or signal)
     #[arg(long, default_value_t = 9, value_parser = at_least_one())]
     times: usize,
     /// Kinds of group to measure
@@ -39,9 +39,9 @@ pub struct Flags {
 
 #[derive(Clone, Copy, Debug, ValueEnum)]
 enum Kind {
-    /// A resource group to which nothing refers
+    /// A resource group that no output or other resource references
     Plain,
-    /// A resource group whose `refs` attribute is an output
+    /// A resource group whose list of members (`refs`) is used in a stack output
     Listed,
     /// A scaling group with a scaling policy
     Scaling,
@@ -131,7 +131,8 @@ fn measure(kind: Kind, flags: &Flags) -> Result<(), String> {
             for ((name, size), millis) in stacks.iter_mut().zip(&mut millis) {
                 *size += 1;
                 millis.push(grow(&testbed, kind, method, name, *size)?.as_secs_f64() * 1e3);
-                // This command fails if the member was not added.
+                // Verify that the group has grown: `resource show` fails if the new member does not
+                // exist.
                 let added = format!("group/{}/server", *size - 1);
                 testbed.timed(&["resource", "show", name, &added])?;
             }

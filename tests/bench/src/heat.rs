@@ -175,7 +175,7 @@ fn small_template(n: usize) -> String {
 struct HeatQuery {
     name: &'static str,
     url: String,
-    /// Total number of stacks or resources that the query runs against.
+    /// Number of stacks or resources in the queried collection. The response may list fewer.
     total: usize,
     /// JSON key and expected length of the list in the response.
     expected_list: Option<(&'static str, usize)>,

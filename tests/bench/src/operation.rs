@@ -26,8 +26,10 @@ pub(super) enum Operation {
 }
 
 impl Operation {
-    /// All operations, in execution order. They share one stack, which is reset before each update,
-    /// so they are ordered to keep those resets small.
+    /// All operations, in execution order.
+    ///
+    /// The operations run on the same stack, which is reset to the base template before each
+    /// update. This order keeps the number of resources that those resets must change small.
     pub(super) const ALL: [Self; 6] = [
         Self::Create,
         Self::UpdateOne,

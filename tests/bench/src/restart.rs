@@ -90,8 +90,8 @@ fn restart(testbed: &mut Testbed) -> Result<(Duration, Duration), String> {
     let start = Instant::now();
     testbed.cluster.members[position].restart();
     let show = ["stack", "show", STACK];
-    // The CLI retries internally, so the successful call may itself include waiting time. Stop the
-    // clock after that call returns.
+    // `poll_until` reports when the successful attempt began, but the CLI retries internally and
+    // may spend part of that attempt waiting. So read the clock after the attempt has returned.
     testbed.poll_until("the restarted member serves reads", start, || {
         Ok(testbed.json_from(position, &show).is_ok().then_some(()))
     })?;
@@ -114,7 +114,8 @@ fn kill_leader(testbed: &mut Testbed) -> Result<Duration, String> {
     testbed.write_file("patch.json", &patch_document(0, 2))?;
     let start = Instant::now();
     testbed.cluster.members[position].kill();
-    // The CLI retries once by itself, but an election can take longer than that.
+    // Resend the patch until a new leader accepts it. The CLI retries only once by itself, which
+    // may not outlast the election.
     let patch = ["stack", "patch", STACK, "-f", "patch.json"];
     let ((), _) = testbed.poll_until("a new leader accepts a patch", start, || {
         Ok(testbed.timed_with_wait(&patch).is_ok().then_some(()))
@@ -122,8 +123,9 @@ fn kill_leader(testbed: &mut Testbed) -> Result<Duration, String> {
     let recovery_time = start.elapsed();
     testbed.cluster.members[position].restart();
     wait_for_all_voters(testbed)?;
-    // Loading a large state takes seconds, and the engine receives no assignments until it has
-    // registered again.
+    // Wait until the restarted member's engine has registered again, because it receives no
+    // assignments before then. The member must first load its state, which takes seconds for a
+    // large stack.
     testbed.poll_until(
         "the restarted member's engine is registered",
         Instant::now(),

@@ -13,8 +13,10 @@ const LAYERS: usize = 10;
 const DAG_EDGES: usize = 3;
 /// Fixed seed, so that every run uses the same random graph.
 const DAG_SEED: u64 = 0x0061_6e6e_6561_6c21;
-/// Maximum size for the `Chain` and `Sink` shapes. A chain runs sequentially, so latency dominates,
-/// and a sink lists every dependency in one very long definition.
+/// Maximum number of resources for the `Chain` and `Sink` shapes.
+///
+/// A chain is created one resource at a time, so latency dominates its duration. In a sink, one
+/// resource depends on all others, so its definition becomes very long.
 const MAX_CHAIN_OR_SINK_SIZE: usize = 100_000;
 
 /// Shape of a stack's dependency graph.
@@ -148,13 +150,14 @@ pub(super) enum Change {
     Nothing,
     /// The last resource, which has no dependents in any shape.
     One,
-    /// Every hundredth resource, counting back from the last.
+    /// One percent of the resources change: the last resource, and every hundredth resource before
+    /// it.
     Percent,
     All,
 }
 
 impl Change {
-    /// Returns the distance between changed resources, or `None` if no resource changes.
+    /// Returns `n` such that every `n`th resource is changed, or `None` if no resource changes.
     fn stride(self, size: usize) -> Option<usize> {
         match self {
             Self::Nothing => None,

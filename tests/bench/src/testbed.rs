@@ -21,8 +21,8 @@ const POLL_INTERVAL_DIVISOR: u32 = 100;
 
 static INTERRUPTED: AtomicBool = AtomicBool::new(false);
 
-/// Makes the benchmark abort at its next CLI call. Aborting stops the members and removes their
-/// directories.
+/// Requests that the running benchmark abort. The benchmark does so at its next CLI call, and then
+/// stops the cluster members and removes their directories.
 pub fn interrupt() {
     INTERRUPTED.store(true, Ordering::Relaxed);
 }

@@ -9,8 +9,9 @@ use std::thread;
 
 use serde_json::{Value, json};
 
-/// The objects of the test provider. An object has the fields `id`, `stack`, `name`, `value`,
-/// `refs`, `saw` and `place`. Names need not be unique.
+/// A fake cloud that stores the test provider's objects in memory. Each object is JSON with the
+/// fields `id`, `stack`, `name`, `value`, `refs`, `saw` and `place`. Several objects may have the
+/// same name.
 pub struct Cloud {
     endpoint: String,
     world: Arc<Mutex<World>>,

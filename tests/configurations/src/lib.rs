@@ -16,10 +16,11 @@ use tempfile::TempDir;
 /// The name of the root module's directory.
 pub const ROOT: &str = "app";
 
-/// A root module in a temporary directory, with its own host directory and provider mirror.
+/// A test fixture: a Terraform root module in a temporary directory, with its own host directory
+/// and provider mirror.
 ///
-/// The mirror holds the test provider as `hashicorp/rehearsal` 1.0.0, so no module needs
-/// `required_providers`.
+/// The mirror holds the test provider as `hashicorp/rehearsal` 1.0.0. `hashicorp` is the default
+/// namespace, so modules need no `required_providers` block.
 pub struct Project {
     /// The backend of the test provider.
     pub cloud: Cloud,

@@ -22,7 +22,8 @@ use tokio::{
     time::sleep,
 };
 
-/// Handle for dropping the connection that carried a request. Once triggered, every write fails.
+/// Lets a request handler simulate a dropped connection. After `trigger` is called, every write to
+/// the request's TCP connection fails.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct DisconnectHandle(Arc<AtomicBool>);
 

@@ -10,7 +10,7 @@ use serde_json::Value;
 enum FailureMode {
     /// The request does not fail. Only the fault's delay and listing options apply.
     DelayOnly,
-    /// The request is not executed and fails with this status.
+    /// The fake responds with this HTTP status without executing the request.
     FailBefore(u16),
     /// The request is executed but still fails with this status.
     FailAfter(u16),
@@ -45,7 +45,8 @@ pub struct Fault {
 pub(crate) struct FaultEffects {
     pub(crate) before: Option<u16>,
     pub(crate) after: Option<u16>,
-    /// A custom body for the error response that is sent when `before` is set.
+    /// A custom response body for a request that is failed without being executed. `before` holds
+    /// the status of that response.
     pub(crate) body: Option<Value>,
     pub(crate) ignores_filters: bool,
     pub(crate) page_size: Option<usize>,

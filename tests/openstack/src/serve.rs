@@ -136,8 +136,8 @@ async fn execute_with_faults(
     }
     let mut state = lock(&state);
     let mut response = match (effects.before, effects.body) {
-        // Add `x-trans-id`, so that the injected response appears to come from Swift itself.
-        // Swift's responses are recognized by this header and not by their body.
+        // Clients recognize a response from Swift by its `x-trans-id` header, not by its body. Add
+        // that header, so that the injected response appears to come from Swift itself.
         (Some(status), Some(body)) if entry.service == "object-store" => {
             ApiResponse::new(status, body).with_header("x-trans-id", "tx0")
         }

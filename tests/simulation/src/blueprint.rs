@@ -16,22 +16,25 @@ use bytes::Bytes;
 use super::rng::SimRng;
 use super::world::{ObjectProperties, ProviderCapabilities};
 
-/// A reference to another resource, as `(resource, attribute)`. The attribute `id` denotes the
-/// reference id.
+/// A reference to another resource, as `(resource name, attribute name)`. The attribute `id` refers
+/// to the resource itself, like `get_resource` in a template.
 pub type AttributeRef = (String, String);
 
 /// The declaration of a resource in a blueprint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ResourceSpec {
-    /// Index into the list of provider kinds.
+    /// The resource's type, as an index into `Config::kinds`.
     pub kind: usize,
-    /// A property that can be updated in place.
+    /// The value of the simulated object's mutable property. Unlike `shape`, this property can be
+    /// updated in place.
     pub own: u64,
     /// A property that is fixed at creation. Changing this property forces a replacement.
     pub shape: u64,
-    /// References used to compute the updatable property, `own`.
+    /// Attributes of other resources that feed into the property `own`, which can be updated in
+    /// place.
     pub plain_refs: Vec<AttributeRef>,
-    /// References used to compute the immutable property, `shape`.
+    /// Attributes of other resources that feed into the immutable property `shape`. A change to
+    /// their values forces a replacement.
     pub shape_refs: Vec<AttributeRef>,
     /// Dependencies that affect only the order of actions and pass no value.
     pub depends_on: BTreeSet<String>,
@@ -51,7 +54,8 @@ pub struct ResourceSpec {
     pub moved_from: Option<String>,
     /// Hooks at which the resource pauses until an operator clears them.
     pub hooks: Vec<Hook>,
-    /// Overrides whether the resource's objects are stateful.
+    /// Whether deleting or replacing the resource's objects needs an operator's consent. `None`
+    /// uses the default of the resource type.
     pub stateful: Option<bool>,
     /// Overrides whether drift repair may destroy the resource's objects.
     pub allow_destructive_repair: Option<bool>,
@@ -97,9 +101,11 @@ impl ResourceSpec {
     }
 }
 
-/// Evaluates a definition body, using `value` to resolve attribute references.
+/// Computes a simulated resource's properties from its encoded definition `body`. The callback
+/// `value` looks up `(resource, attribute)` references.
 ///
-/// Returns the provider kind and the properties, or `None` if a referenced value is missing.
+/// Returns the index of the resource type and the properties, or `None` if a referenced value is
+/// missing.
 pub fn evaluate(
     body: &[u8],
     mut value: impl FnMut(&str, &str) -> Option<Vec<u8>>,
@@ -160,7 +166,8 @@ pub fn topological_order(blueprint: &Blueprint) -> Vec<String> {
 
 /// Generator of random blueprints.
 pub struct BlueprintGenerator<'a> {
-    /// The available provider kinds.
+    /// The simulated resource types to choose from, each described by the capabilities of its
+    /// provider.
     pub kinds: &'a [ProviderCapabilities],
     /// Maximum number of resources in a stack.
     pub max_stack_size: u64,
@@ -172,11 +179,15 @@ pub struct BlueprintGenerator<'a> {
     pub delete_first: u64,
     /// Whether revisions may rename resources.
     pub renames: bool,
-    /// Whether resources may have hooks.
+    /// Whether generated resources may have hooks: breakpoints at which a resource waits until an
+    /// operator clears them.
     pub hooks: bool,
-    /// Whether each resource depends on the previous resource, and revisions edit most resources.
+    /// Whether to generate dependency chains, in which each resource depends on the previous
+    /// resource. Each new revision of such a stack then edits most of its resources.
     pub chains: bool,
-    /// Whether resources may override the consent settings of their type and stack.
+    /// Whether generated resources may set `stateful` and `allow_destructive_repair`. These
+    /// settings override the type's and the stack's defaults for when destroying an object needs
+    /// approval.
     pub consent: bool,
 }
 
@@ -366,7 +377,8 @@ fn remove_dependency(declared: &mut ResourceSpec, name: &str) {
     declared.depends_on.remove(name);
 }
 
-/// If a resource's condition is false, removes all references to it.
+/// If the resource `name` is disabled by a false template condition, removes every dependency that
+/// other resources have on it.
 fn disable_references(blueprint: &mut Blueprint, name: &str, declared: &ResourceSpec) {
     if declared.disabled {
         for other in blueprint.values_mut() {

@@ -1,11 +1,13 @@
-//! Enumerates all pending work according to the reference model.
+//! Lists the actions that could be assigned to engines. The list is computed from the simulation's
+//! reference model, not by the state machine under test.
 
 use anneal_statemachine::command::AssignWork;
 use anneal_statemachine::id::Text;
 
 use crate::reference::{Obstacle, ReferenceModel};
 
-/// A unit of work that could be assigned.
+/// An action that the simulated leader could assign to an engine, unless `obstacle` blocks the
+/// action.
 #[derive(Clone, Debug)]
 pub struct Candidate {
     pub work: AssignWork,
@@ -16,7 +18,8 @@ pub struct Candidate {
     pub host: Option<Text>,
 }
 
-/// Returns all possible work, whether ready or blocked.
+/// Lists every action that could be assigned to an engine. Blocked actions are included, with their
+/// `obstacle` set.
 pub fn candidates(model: &ReferenceModel) -> Vec<Candidate> {
     let mut all = Vec::new();
     for id in model.resources.keys() {

@@ -1,4 +1,5 @@
-//! The reference model's rules for chained updates, computed from stored rows alone.
+//! The rules for updates that are assigned in a batch. The simulation's reference model computes
+//! these rules from the stored rows alone, in order to check the state machine.
 //!
 //! A *chunk* is a batch of actions that an engine runs in dependency order without contacting the
 //! leader. A *follower* is an update that is not the first step of its chunk.
@@ -12,14 +13,16 @@ use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
 use crate::invariants::{Violation, violated};
 use crate::reference::ReferenceModel;
 
-/// Returns whether the instance's assignment is an update that is not the first step of its chunk.
+/// Returns whether the instance is assigned an update that follows other actions in a chunk, a
+/// batch of actions that an engine runs in dependency order.
 pub fn is_follower(row: &InstanceRow) -> bool {
     row.assignment.as_ref().is_some_and(|it| {
         it.action == Action::Update && it.chunk.is_some_and(|(_, position)| position > 0)
     })
 }
 
-/// Returns whether the steps that depend on a step with this result may start.
+/// Returns whether `result` counts as a success within a chunk (a batch of dependent actions), so
+/// that the engine may start the actions that depend on this action.
 pub fn is_success(action: Action, result: &ActionResult) -> bool {
     match result {
         ActionResult::Done(done) => {
@@ -30,9 +33,12 @@ pub fn is_success(action: Action, result: &ActionResult) -> bool {
     }
 }
 
-/// Returns why an engine must not run a chained update with `inputs`: the inputs are not the
-/// expected ones, or they are already applied. Returns `None` if the update may run. The reason
-/// also serves as a label in the coverage statistics.
+/// Checks whether an engine may run an update that is a later step of a chunk, now that the earlier
+/// steps have produced `inputs`.
+///
+/// Returns a reason to decline if the inputs differ from those that the assignment expects, or have
+/// already been applied. Returns `None` if the update may run. The reason also serves as a label in
+/// the coverage statistics.
 pub fn decline_reason(
     model: &ReferenceModel,
     row: &InstanceRow,
@@ -47,8 +53,9 @@ pub fn decline_reason(
     }
 }
 
-/// Checks that the last log entry was allowed to assign the update of instance `id` as a later step
-/// of a chunk.
+/// Checks that the last log entry was allowed to assign the update of instance `id` behind other
+/// actions in a chunk (a batch that an engine runs in dependency order). `before` and `after` are
+/// the states around that entry.
 pub fn check_follower(
     before: &ReferenceModel,
     after: &ReferenceModel,

@@ -9,10 +9,10 @@ use super::engines::Faults;
 use super::rng::SimRng;
 use super::world::ProviderCapabilities;
 
-/// The parameters of a simulated history.
+/// The parameters of a single simulation run, which this crate calls a history.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The available provider kinds.
+    /// The simulated resource types, each described by the capabilities of its provider.
     pub kinds: Vec<ProviderCapabilities>,
     /// The host of each member. Member ids start at 1.
     pub members: Vec<String>,
@@ -22,7 +22,8 @@ pub struct Config {
     pub max_stack_size: u64,
     /// The cluster's limit on resources per stack.
     pub max_resources: u64,
-    /// Number of distinct object names to choose from.
+    /// Size of the pool from which the names of external objects are drawn. All stacks share the
+    /// pool, so their names can collide.
     pub object_names: u64,
     /// Percentage of resource pairs that have a dependency edge.
     pub density: u64,
@@ -30,7 +31,8 @@ pub struct Config {
     pub delete_first: u64,
     /// Maximum number of concurrent calls per engine.
     pub capacity: u32,
-    /// Maximum number of queued items or notifications that a log entry processes.
+    /// Limits the work that the state machine does per log entry. Sets both the number of queued
+    /// resource changes that an entry processes and the number of dependents that it notifies.
     pub per_entry: u32,
     /// Fault injection rates.
     pub faults: Faults,
@@ -38,16 +40,18 @@ pub struct Config {
     pub level: u32,
     /// The step at which the cluster is upgraded to the newest feature level.
     pub upgrade_at_step: Option<usize>,
-    /// Relative frequency of steps that disrupt engines, expire leases or tamper with objects.
+    /// The weight with which the simulation picks a disruptive step, relative to the other kinds of
+    /// step. Such steps disrupt engines, expire leases or modify objects outside of Anneal.
     pub disruption: u64,
-    /// Whether the run has dense dependency graphs, and work queues that take many log entries to
-    /// drain.
+    /// Whether the run uses dense dependency graphs and a very low `per_entry` limit, so that the
+    /// state machine needs many log entries to work through its queues.
     pub deep: bool,
     /// Whether operators import existing objects.
     pub imports: bool,
     /// Whether revisions rename resources.
     pub renames: bool,
-    /// Whether resources have hooks and actions of the first provider kind wait for signals.
+    /// Whether the run exercises hooks and signals. Resources may then pause at hooks, and the
+    /// actions of the first type in `kinds` wait for an external signal.
     pub signals: bool,
     /// Whether operators abandon stacks, check stacks and mark objects unhealthy.
     pub operations: bool,
@@ -70,7 +74,7 @@ pub const LEASE_MS: u64 = 1_000;
 pub const MARGIN_MS: u64 = 200;
 
 impl Config {
-    /// Derives a configuration from `seed`.
+    /// Generates random simulation parameters. The same `seed` always gives the same parameters.
     pub fn from_seed(seed: u64) -> Self {
         let mut rng = SimRng::new(seed);
         let hosts = rng.between(1, 3);
@@ -127,7 +131,8 @@ impl Config {
         .choose_feature_level(seed)
     }
 
-    /// Enables imports of existing objects. This requires starting at the newest feature level.
+    /// Lets the simulated operators import existing objects. Also starts the cluster at the newest
+    /// feature level (the version of the state machine's rules), which imports require.
     pub fn with_imports(mut self) -> Self {
         self.imports = true;
         (self.level, self.upgrade_at_step) = (NEWEST, None);
@@ -142,8 +147,9 @@ impl Config {
         self
     }
 
-    /// Enables hooks and makes actions of the first provider kind wait for signals. This requires
-    /// starting at the newest feature level.
+    /// Gives resources hooks, and makes the actions of the first simulated resource type wait for
+    /// an external signal. Also starts the cluster at the newest feature level, which these
+    /// features require.
     pub fn with_signals(mut self) -> Self {
         self.signals = true;
         (self.level, self.upgrade_at_step) = (NEWEST, None);
@@ -166,8 +172,9 @@ impl Config {
         self
     }
 
-    /// Makes the dependency graphs dense and disables in-place updates for most provider kinds.
-    /// Starts at the newest feature level, so that replacements cascade.
+    /// Sets up the run so that replacing a resource often forces the replacement of its dependents.
+    /// Dependency graphs become dense, and most resource types cannot be updated in place. Also
+    /// starts the cluster at the newest feature level, at which replacements cascade.
     pub fn with_replace_only_providers(mut self, seed: u64) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         let mut rng = SimRng::new(seed ^ 0xa9e3);
@@ -179,9 +186,9 @@ impl Config {
         self
     }
 
-    /// Makes the calls of most provider kinds keep running after their engine is lost, so that only
-    /// the calling host can determine the outcome. This requires starting at the newest feature
-    /// level.
+    /// Makes most resource types behave like Terraform plugins: a call keeps running after its
+    /// engine dies, and only the host that started the call can determine the outcome. Also starts
+    /// the cluster at the newest feature level, which such calls require.
     pub fn with_calls_that_outlive_engines(mut self, seed: u64) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         let mut rng = SimRng::new(seed ^ 0x0417);
@@ -202,19 +209,21 @@ impl Config {
         self
     }
 
-    /// Makes unrelated objects report the same id in different scopes.
+    /// Makes physical ids unique only within a scope, so that unrelated objects in different scopes
+    /// report the same id.
     pub fn with_scoped_ids(mut self) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
-            // Lost calls must be resolved by a probe rather than by an operator, because an id that
-            // an operator supplies has no scope.
+            // Enable probes too. Without them, an operator would resolve a lost call by supplying
+            // the object's id, and such an id has no scope.
             (kind.scoped_ids, kind.id_is_name, kind.can_probe) = (true, false, true);
         }
         self
     }
 
-    /// Lets operators abandon stacks, check stacks and mark objects unhealthy. This requires
-    /// starting at the newest feature level.
+    /// Lets the simulated operators abandon stacks, request drift checks and mark objects as
+    /// unhealthy. Also starts the cluster at the newest feature level, which these operations
+    /// require.
     pub fn with_operations(mut self) -> Self {
         self.operations = true;
         (self.level, self.upgrade_at_step) = (NEWEST, None);
@@ -264,8 +273,9 @@ impl Config {
         }
     }
 
-    /// Makes the leader often assign dependent updates as a single batch (a chunk), in combination
-    /// with hooks, consent or plans.
+    /// Sets up the run so that the leader often assigns a chain of dependent updates as a single
+    /// batch (a chunk). Depending on `seed`, also enables hooks and signals, consent, or plans that
+    /// prescribe exact actions.
     pub fn with_chains(mut self, seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0xc4a1);
         if rng.percent(40) {
@@ -289,8 +299,9 @@ impl Config {
         }
     }
 
-    /// Chooses the feature level. Three in five histories use the newest level. The rest start at
-    /// level 0, and half of them are upgraded partway through.
+    /// Chooses the cluster's feature level (the version of the state machine's rules). Of every
+    /// five seeds, three use the newest level, one stays at level 0, and one is upgraded from level
+    /// 0 during the run.
     fn choose_feature_level(mut self, seed: u64) -> Self {
         match seed % 5 {
             0 => {}
@@ -300,13 +311,15 @@ impl Config {
         self
     }
 
-    /// Pins the history to the feature level of the first release.
+    /// Keeps the simulated cluster at feature level 0, the state machine rules of Anneal's first
+    /// release, for the whole run.
     pub fn at_first_level(mut self) -> Self {
         (self.level, self.upgrade_at_step) = (0, None);
         self
     }
 
-    /// Lowers the resource limit in every seventh history, so that some changes exceed the limit.
+    /// For every seventh seed, lowers the cluster's limit on resources per stack to half of the
+    /// largest generated stack, so that some changes exceed the limit.
     fn maybe_lower_resource_limit(mut self, seed: u64) -> Self {
         if seed % 7 == 3 {
             self.max_resources = self.max_stack_size.div_ceil(2);
@@ -314,8 +327,9 @@ impl Config {
         self
     }
 
-    /// Gives every sixth history dense dependency graphs and long queues, so that changes, engine
-    /// failures and restarts occur while notifications to dependents are still pending.
+    /// For every sixth seed, makes the dependency graphs dense and lets each log entry process only
+    /// a few queued items. Changes, engine failures and restarts then occur while the state machine
+    /// is still notifying dependents of earlier changes.
     fn maybe_deepen(mut self, seed: u64) -> Self {
         if seed % 6 != 5 {
             return self;

@@ -48,7 +48,8 @@ pub(super) fn text(data: &[u8]) -> Result<Cow<'_, str>, InvalidStateFile> {
     })
 }
 
-/// Returns an error if `text` is not a state file of the supported version.
+/// Checks that `text` is a Terraform state file of the supported version. Returns a description of
+/// the problem, or `None` if the format is correct.
 pub(super) fn check_format(text: &str) -> Option<InvalidStateFile> {
     let json: Json = match serde_json::from_str(text) {
         Ok(json) => json,

@@ -29,7 +29,8 @@ impl ActivityCounter {
 
     /// Waits until the count is zero.
     pub(super) async fn idle(&self) {
-        // `wait_for` fails only after all senders are dropped, and `self` is a sender.
+        // The result can be ignored: `wait_for` fails only after all senders are dropped, and
+        // `self` holds a sender.
         let _ = self.0.subscribe().wait_for(|active| *active == 0).await;
     }
 

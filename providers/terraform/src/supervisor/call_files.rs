@@ -41,14 +41,15 @@ impl CallFiles {
         }
     }
 
-    /// Creates the file `name` with this supervisor's claim. Fails if the file exists.
+    /// Records that this supervisor runs a call, by durably creating the call's file `name` with
+    /// the supervisor's name as its content. Fails if the file exists.
     pub(super) async fn claim(&self, name: &str) -> io::Result<()> {
         let path = self.dir.join(name);
         let write_claim = || self.write(self.claim_path.clone(), self.claim.clone(), false);
         let written = self.claim_written.get_or_try_init(write_claim).await;
         let linked = written.and_then(|()| fs::hard_link(&self.claim_path, &path));
-        // Fall back to writing a copy, because the file system may not support hard links or may
-        // limit their number.
+        // If linking fails, write the claim as a regular file. The file system may not support hard
+        // links, or may limit the number of links to a file.
         if linked.is_err() {
             self.write(path, self.claim.clone(), true).await?;
         }
@@ -61,7 +62,8 @@ impl CallFiles {
         self.flush_directory().await
     }
 
-    /// Writes and flushes a file, but not its directory. If `is_new` is set, fails if `path` exists.
+    /// Atomically writes `bytes` to `path` and syncs the file's data. Does not sync the directory.
+    /// An existing file is replaced, unless `is_new` is set, in which case the write fails.
     async fn write(&self, path: PathBuf, bytes: Vec<u8>, is_new: bool) -> io::Result<()> {
         let dir = self.dir.clone();
         blocking(move || {
@@ -91,7 +93,8 @@ async fn blocking(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> io:
     result.map_err(io::Error::other)?
 }
 
-/// Lets concurrent writers share a flush.
+/// Batches directory syncs, so that a single `fsync` can make the writes of several concurrent
+/// callers durable.
 #[derive(Default)]
 struct GroupCommit {
     /// Number of flushes started so far.

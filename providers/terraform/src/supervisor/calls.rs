@@ -27,8 +27,9 @@ use super::serve::unavailable_status;
 use crate::connection::call;
 use crate::digest::digest;
 
-/// The first byte of a call file identifies the content: a supervisor name, a plaintext response or
-/// an encrypted response.
+/// The first byte of the file that records an apply call. This tag marks a call that has no
+/// response yet, and is followed by the name of its supervisor. The other two tags precede a
+/// plaintext and an encrypted response.
 const CLAIM_TAG: u8 = b'k';
 const PLAINTEXT_TAG: u8 = b'o';
 const SEALED_TAG: u8 = b's';
@@ -56,8 +57,9 @@ pub(super) struct CallStore {
     dir: PathBuf,
     files: CallFiles,
     write_key: Mutex<Option<WriteKey>>,
-    /// Calls in this supervisor, by file name. An entry is added before the file is created, and
-    /// removed once the response is on disk.
+    /// The progress of the apply calls that this supervisor runs, keyed by the name of the file
+    /// that records each call. An entry is added before that file is created, and removed once the
+    /// response is on disk.
     local_calls: Mutex<HashMap<String, watch::Receiver<CallProgress>>>,
 }
 
@@ -96,7 +98,9 @@ pub(crate) fn remove_unneeded(host_dir: &Path, is_needed: &dyn Fn(&str) -> bool)
             continue;
         }
         let stored = fs::read(entry.path()).unwrap_or_default();
-        // A running call has yet to write its response, so leave the file for a later pass.
+        // Keep the file if the call is still running, that is, if the file names a supervisor that
+        // still holds its lock. That supervisor has yet to write the response. A later cleanup
+        // removes the file.
         let runs = stored.strip_prefix(&[CLAIM_TAG]).is_some_and(|name| {
             let supervisor = supervisor.sibling(&String::from_utf8_lossy(name));
             HostLock::is_held(&supervisor.lock()).unwrap_or(true)
@@ -109,7 +113,8 @@ pub(crate) fn remove_unneeded(host_dir: &Path, is_needed: &dyn Fn(&str) -> bool)
     Ok(())
 }
 
-/// Returns the associated data that binds an encrypted response to its key.
+/// Returns the associated data for encrypting a call's response. The data is derived from the
+/// idempotency key `key`, so a response cannot be decrypted as the response to another call.
 fn associated_data(key: &str) -> Vec<u8> {
     format!("terraform/calls/{}", file_name(key)).into_bytes()
 }
@@ -227,8 +232,8 @@ impl CallStore {
         Some(sender)
     }
 
-    /// Durably records that this supervisor runs the call. Returns `false` if another supervisor
-    /// has already claimed the key.
+    /// Durably records that this supervisor runs the call with the idempotency key `key`. Returns
+    /// `false` if another supervisor has already recorded a call with that key.
     pub(super) async fn claim(&self, key: &str) -> io::Result<bool> {
         match self.files.claim(&file_name(key)).await {
             Err(error) if error.kind() == io::ErrorKind::AlreadyExists => Ok(false),
@@ -236,8 +241,11 @@ impl CallStore {
         }
     }
 
-    /// Publishes a response to all waiters, and returns once the response is persisted. Failed
-    /// writes are retried, which keeps the supervisor and the in-memory response alive.
+    /// Sends a call's response to all requests that wait for it, and returns once the response is
+    /// on disk.
+    ///
+    /// A failed write is retried. Meanwhile the call stays active, so the supervisor does not exit
+    /// and can still serve the response from memory.
     pub(super) async fn finish(
         &self,
         key: &str,
@@ -247,7 +255,8 @@ impl CallStore {
         let stored = self.encode_record(key, response);
         let persist_response = async || {
             if response.gone && !response.begun {
-                // The plugin never received the request, so a later call may reuse the key.
+                // The plugin never received the request. Remove the call's record instead of
+                // storing the error, so that a retry with the same idempotency key can run.
                 self.remove(key)
             } else {
                 self.files.replace(&file_name(key), stored.to_vec()).await
@@ -323,7 +332,8 @@ pub(super) async fn wait_until_finished(
     let ended = progress
         .wait_for(|progress| !matches!(progress, CallProgress::Running))
         .await;
-    // The sender is dropped without a result only if the task that runs the call panics.
+    // `wait_for` fails if the sender is dropped without a result, which happens only if the task
+    // that runs the call panics. Report such a call as lost.
     ended.map_or_else(
         |_| CallProgress::Finished(lost_call_record()),
         |ended| ended.clone(),

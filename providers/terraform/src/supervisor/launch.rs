@@ -60,7 +60,8 @@ fn launch(arguments: &[OsString]) -> io::Result<String> {
 
 /// Runs the supervisor process.
 pub(crate) fn supervisor_main(arguments: &[OsString]) -> ExitCode {
-    // `setsid` fails only if this process already leads a process group or session.
+    // Detach from the engine's session. Ignore the error, which occurs only if this process already
+    // leads a process group or session.
     let _ = setsid();
     // Use a single thread, because the plugin's parent-death signal fires when the spawning thread
     // exits.
@@ -70,7 +71,8 @@ pub(crate) fn supervisor_main(arguments: &[OsString]) -> ExitCode {
     match runtime.and_then(|runtime| runtime.block_on(supervise(arguments))) {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // The launcher process, if it is still running, reads this message from stdout.
+            // Print the error to stdout instead of stderr, because the process that launched this
+            // supervisor reads the startup status from stdout.
             println!("{error}");
             ExitCode::FAILURE
         }
@@ -86,8 +88,8 @@ fn remove_stale_dirs(place: &SupervisorDir) {
         if other.dir == place.dir || HostLock::is_held(&other.lock()).unwrap_or(true) {
             continue;
         }
-        // A supervisor that starts concurrently waits for the lock and then recreates the
-        // directory.
+        // Hold the dead supervisor's lock while deleting its files. If a new supervisor starts in
+        // this directory meanwhile, it waits for the lock and then recreates the directory.
         if let Ok(Some(lock)) = HostLock::try_take(&other.lock()) {
             let _ = fs::remove_file(other.socket());
             let _ = fs::remove_file(other.claim());
@@ -112,7 +114,8 @@ async fn supervise(arguments: &[OsString]) -> io::Result<()> {
     let lock = loop {
         match HostLock::try_take(&place.lock()) {
             Ok(Some(lock)) => break lock,
-            // `NotFound` means that the previous supervisor just removed the directory, so retry.
+            // Fail on any error except `NotFound`. That error means that an exiting supervisor has
+            // just removed the lock's directory, so the loop tries again.
             Err(error) if error.kind() != io::ErrorKind::NotFound => return Err(error),
             Ok(None) | Err(_) => {}
         }
@@ -133,7 +136,8 @@ async fn supervise(arguments: &[OsString]) -> io::Result<()> {
     let served = serve(&place, spec, || println!("{READY}")).await;
     let _ = fs::remove_file(place.claim());
     drop(lock);
-    // Fails if a new supervisor is already using the directory.
+    // Remove this supervisor's directory if it is empty. The removal fails harmlessly if a new
+    // supervisor is already using the directory.
     let _ = fs::remove_dir(&place.dir);
     served
 }

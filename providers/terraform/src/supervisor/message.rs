@@ -32,13 +32,15 @@ pub(crate) struct PluginSpec {
     pub(crate) start: Duration,
     /// How long the supervisor may be idle before exiting.
     pub(crate) idle: Duration,
-    /// When to restart the plugin process. Engines of release `4b966fbe` do not send this field.
+    /// The limits that determine when the plugin process is restarted. Has a default, because older
+    /// engines (release `4b966fbe`) do not send this field.
     #[serde(default)]
     pub(crate) lifetime: super::Lifetime,
     /// The plugin's working directory. If `None`, the plugin runs in `/`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) directory: Option<PathBuf>,
-    /// Whether the plugin must not start without [`StartRequest::sandbox`].
+    /// Whether the plugin must run in a namespace's sandbox. If so, the supervisor refuses to start
+    /// the plugin until an engine has sent the settings in [`StartRequest::sandbox`].
     #[serde(default)]
     pub(crate) is_sandboxed: bool,
 }
@@ -108,7 +110,7 @@ pub(crate) struct CallRecord {
     /// Whether the plugin may have received the request.
     #[prost(bool, tag = "5")]
     pub(crate) begun: bool,
-    /// The provider's realm at the time of the call. Empty if unknown.
+    /// The region, project or account that the provider targeted during the call. Empty if unknown.
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
 }

@@ -8,7 +8,7 @@ use serde_json::Value;
 
 /// Capacity of the buffer, large enough to hold the start of a Go panic with many goroutines.
 const BUFFER_BYTES: usize = 256 * 1024;
-/// Maximum amount of output quoted in a message.
+/// Maximum number of bytes of a plugin's output that an error message quotes.
 const EXCERPT_BYTES: usize = 2 * 1024;
 /// Line prefixes that mark the start of a Go crash report.
 const CRASH_PREFIXES: [&str; 2] = ["panic: ", "fatal error: "];
@@ -31,8 +31,8 @@ impl PluginOutput {
     pub(super) fn excerpt(&self) -> String {
         let mut buffer = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         let text = String::from_utf8_lossy(buffer.make_contiguous()).into_owned();
-        // If the buffer is full, skip the first line, because truncation may have removed its log
-        // level.
+        // If the ring buffer is full, the start of its first line may have been dropped. Skip that
+        // line, because without its log level it cannot be filtered.
         let cut = usize::from(buffer.len() == BUFFER_BYTES);
         drop(buffer);
         let lines: Vec<String> = text.lines().skip(cut).filter_map(format_line).collect();
@@ -55,7 +55,8 @@ impl PluginOutput {
 /// lines and verbose log levels.
 fn format_line(line: &str) -> Option<String> {
     let Ok(Value::Object(entry)) = serde_json::from_str(line) else {
-        // Go's logger writes a date and a time before the level.
+        // Look for the log level in the first three words, because Go's logger writes a date and a
+        // time before the level.
         let mut first = line.split_whitespace().take(3);
         let is_detail = first.any(|word| matches!(word, "[INFO]" | "[DEBUG]" | "[TRACE]"));
         return (!is_detail && !line.trim().is_empty()).then(|| line.to_owned());

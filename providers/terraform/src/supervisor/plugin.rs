@@ -32,20 +32,21 @@ pub(super) const RETIRING_MAX: usize = 3;
 /// Limits on how long a plugin process receives new calls.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lifetime {
-    /// The minimum time between restarts, which limits the overhead while the credentials remain
-    /// invalid.
+    /// The minimum time between restarts of a plugin. Authentication failures trigger restarts, so
+    /// this limit avoids constant restarting while the credentials remain invalid.
     pub min: Duration,
-    /// The age at which a process is replaced even without failures.
+    /// The age at which a plugin process is restarted, even if no call has failed authentication.
     pub max: Duration,
 }
 
 impl Default for Lifetime {
     fn default() -> Self {
         Self {
-            // A failing action is retried for 15 s. This value lets the plugin restart before those
-            // retries run out.
+            // The engine retries a failing action for 15 s. A shorter minimum lets the plugin
+            // restart, and pick up renewed credentials, before those retries run out.
             min: Duration::from_secs(5),
-            // Matches the shortest session duration that AWS STS issues.
+            // A restart makes the plugin reread its credentials. 15 minutes is the shortest
+            // lifetime of the temporary credentials that AWS STS issues.
             max: Duration::from_secs(15 * 60),
         }
     }
@@ -62,7 +63,8 @@ pub(super) struct Plugin {
     calls: ActivityCounter,
 }
 
-/// Keeps a plugin process from being retired while a call uses it.
+/// A handle to a plugin process for the duration of a call. After a restart, the old process is
+/// stopped only when all its handles have been dropped.
 pub(super) struct PluginGuard {
     pub(super) plugin: Arc<Plugin>,
     _call: ActivityGuard,
@@ -108,7 +110,8 @@ impl Plugin {
         *last.unwrap_or_else(PoisonError::into_inner) = Instant::now();
     }
 
-    /// Stops the process once its calls have ended, and then releases `permit`.
+    /// Stops a plugin process that has been replaced, after waiting for its running calls to
+    /// finish. `permit` counts towards the limit on such processes, and is released at the end.
     pub(super) async fn retire(self: Arc<Self>, permit: OwnedSemaphorePermit) {
         self.calls.idle().await;
         self.process.stop().await;
@@ -133,8 +136,9 @@ impl PluginGuard {
 
 fn is_auth_failure(path: &str, response: Bytes) -> bool {
     let diagnostics = match path.rsplit('/').next().unwrap_or_default() {
-        // Count every rejected configuration as an authentication failure, so that the plugin is
-        // restarted. The running process may have cached the error.
+        // Treat any error from configuring the provider as an authentication failure, because such
+        // failures trigger a plugin restart. The running process may have cached the error, so
+        // retrying on that process may never succeed.
         "Configure" | "ConfigureProvider" => {
             let response = DiagnosticsResponse::decode(response);
             return response.is_ok_and(|it| error_summary(&it.diagnostics).is_some());

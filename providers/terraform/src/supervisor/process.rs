@@ -50,10 +50,11 @@ const REMOVED_VARIABLES: [&str; 4] = [
 /// The default log level of plugins. Without a level, the plugin SDKs format a trace of every call
 /// and HTTP request, which nothing reads.
 const LOG_LEVEL: &str = "warn";
-/// Prefix of the line printed instead of a handshake when the plugin cannot be executed. The errno
-/// follows.
+/// If the child process cannot `exec` the plugin, it prints this prefix and the errno instead of
+/// the plugin handshake.
 const EXEC_FAILED_PREFIX: &str = "anneal-not-run|";
-/// Prefix of the line printed instead of a handshake when the sandbox fails. The reason follows.
+/// If the child process cannot enter the namespace's sandbox, it prints this prefix and the reason
+/// instead of the plugin handshake.
 const SANDBOX_FAILED_PREFIX: &str = "anneal-no-sandbox|";
 /// Maximum length of the handshake line, with room for a certificate.
 const HANDSHAKE_MAX_BYTES: u64 = 16 * 1024;
@@ -87,8 +88,8 @@ pub(crate) fn start_main(arguments: &[OsString]) -> ExitCode {
     let supervisor = supervisor
         .to_str()
         .and_then(|pid| Pid::from_raw(pid.parse().ok()?));
-    // The supervisor may have exited before the parent-death signal was set, so check the parent
-    // too.
+    // Have the kernel kill this process when the supervisor exits. No signal is sent if the
+    // supervisor has exited already, so also verify that the supervisor is still the parent.
     if set_parent_process_death_signal(Some(Signal::KILL)).is_err() || getppid() != supervisor {
         return ExitCode::FAILURE;
     }
@@ -136,7 +137,8 @@ fn is_foreign_executable(executable: &Path) -> bool {
         read.map(|()| begin)
     };
     let (Ok(theirs), Ok(ours)) = (begin(executable), begin(Path::new("/proc/self/exe"))) else {
-        // Let `exec` report the actual error.
+        // If a file header cannot be read, do not reject the executable here. `exec` reports the
+        // actual error later.
         return false;
     };
     let is_script = theirs.starts_with(b"#!");
@@ -182,8 +184,9 @@ impl PluginProcess {
         let mut child = command.spawn().map_err(spawn_error)?;
         if let Some(mut stdin) = child.stdin.take() {
             let settings = serde_json::to_vec(&sandbox).unwrap_or_default();
-            // Write errors can be ignored. If the sandbox settings are missing or incomplete, the
-            // child prints an error in place of its handshake.
+            // Send the sandbox settings to the child's stdin. Write errors can be ignored: a child
+            // with missing or incomplete settings prints an error instead of the handshake, and the
+            // start fails.
             tokio::spawn(async move { stdin.write_all(&settings).await });
         }
         let uid = sandbox.and_then(|it| Some(it.user.as_ref()?.uid));
@@ -237,7 +240,8 @@ impl PluginProcess {
         };
         match response {
             Ok(response) => Ok(response.into_inner()),
-            // A status without a source error came from the plugin, not from the transport.
+            // Transport failures have an underlying `source` error. A gRPC status without a source
+            // is the plugin's own response, so pass the status on unchanged.
             Err(status) if status.source().is_none() => Err(status),
             Err(status) => Err(super::serve::unavailable_status(
                 self.describe_failure(status.message()).await,
@@ -326,7 +330,8 @@ pub(crate) fn command(
     command
 }
 
-/// Returns the names of the variables that set the log levels of the SDK and of the provider.
+/// Returns the names of the environment variables that set a plugin's log levels: `TF_LOG_SDK`, and
+/// `TF_LOG_PROVIDER_NAME` if the executable's file name reveals the provider's name.
 fn log_level_variables(executable: &Path) -> impl Iterator<Item = String> {
     let file = executable.file_name().and_then(|name| name.to_str());
     let kind = file.and_then(|name| name.strip_prefix("terraform-provider-")?.split('_').next());
@@ -347,7 +352,8 @@ async fn connect_after_handshake(
     let mut stdout = BufReader::new(stdout);
     let mut line = Vec::new();
     let mut first = (&mut stdout).take(HANDSHAKE_MAX_BYTES);
-    // Treat a read error like the end of the output.
+    // Ignore read errors. They leave the handshake line empty or incomplete, as if the plugin had
+    // closed its output, and that case is handled below.
     let _ = first.read_until(b'\n', &mut line).await;
     let line = String::from_utf8_lossy(&line).trim().to_owned();
     if let Some(errno) = line.strip_prefix(EXEC_FAILED_PREFIX) {
@@ -424,7 +430,8 @@ async fn capture_grpc_stdio(channel: Channel, printed: PluginOutput) {
         return;
     }
     let codec = ProstCodec::<Empty, StdioData>::default();
-    // A plugin without this service writes to its ordinary stdout and stderr.
+    // Ignore a failure to open the stream. A plugin that lacks the `GRPCStdio` service writes to
+    // its ordinary stdout and stderr instead.
     if let Ok(stream) = grpc
         .server_streaming(Request::new(Empty {}), path, codec)
         .await
@@ -459,7 +466,7 @@ impl MonitoredChild {
             let status = tokio::select! {
                 status = child.wait() => status,
                 () = killed.notified() => {
-                    // Fails only if the process has just exited.
+                    // Ignore the error, because killing fails only if the process has just exited.
                     let _ = child.start_kill();
                     child.wait().await
                 }

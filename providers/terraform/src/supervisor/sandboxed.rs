@@ -41,8 +41,9 @@ pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> 
         set_thread_res_gid(gid, gid, gid)?;
         set_thread_res_uid(uid, uid, uid)?;
         if !executable.exists() {
-            // The user cannot reach the executable by its path, for example in a mirror under
-            // root's home. Run it through the descriptor that was opened before the switch.
+            // The namespace's user cannot reach the executable by its path, for example because it
+            // is under root's home directory. Run the executable through the descriptor that was
+            // opened before switching users.
             fcntl_setfd(&file, FdFlags::empty())?;
             command = Command::new(format!("/proc/self/fd/{}", file.into_raw_fd()));
         }

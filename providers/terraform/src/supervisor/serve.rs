@@ -81,7 +81,8 @@ pub(super) async fn serve(
     ready: impl FnOnce(),
 ) -> io::Result<()> {
     let here = ShortPath::to(&place.dir, false)?;
-    // This process holds the lock, so any existing sockets were left by a dead supervisor.
+    // Remove stale sockets. This process holds the supervisor lock, so any existing socket was left
+    // by a supervisor that has died.
     let _ = fs::remove_file(place.socket());
     let _ = fs::remove_dir_all(place.provider());
     create_private_dir(&place.provider())?;
@@ -110,8 +111,8 @@ pub(super) async fn serve(
             _ = terminated.recv() => {}
             () = supervisor.shutdown.notified() => {}
         }
-        // From now on, engines start a new supervisor, which waits for this supervisor to release
-        // the lock.
+        // Remove the socket so that no more engines connect. They start a new supervisor instead,
+        // which waits until this supervisor releases the lock.
         let _ = fs::remove_file(place.socket());
     };
     let served = Server::builder()
@@ -154,10 +155,11 @@ struct Supervisor {
     sockets: ShortPath,
     /// The plugin process that receives new calls.
     process: Mutex<Option<Arc<Plugin>>>,
-    /// Limits the number of replaced processes that are still running. Each holds a permit until
-    /// its last call ends.
+    /// Limits how many old plugin processes may still be finishing their calls after a restart.
+    /// Each old process holds a permit until it has stopped.
     retiring: Arc<Semaphore>,
-    /// Lock order: acquire `process` before `configured`.
+    /// The provider configuration that the plugin has accepted, which is sent again after a
+    /// restart. To avoid a deadlock, lock `process` before `configured`.
     configured: Mutex<Option<AcceptedConfig>>,
     /// The latest request and response for each of the [`CACHEABLE_METHODS`], by path.
     response_cache: Mutex<HashMap<String, (Bytes, Bytes)>>,
@@ -214,16 +216,19 @@ impl Supervisor {
         Ok(Plugin::new(process, self.spec.lifetime))
     }
 
-    /// Forwards a call exactly once.
+    /// Forwards a call to the plugin. Unlike `query`, never retries after an authentication
+    /// failure.
     async fn forward(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let process = self.process().await;
         let process = process.map_err(|error| unavailable_status(error.message, false))?;
         Ok(process.call(path, request).await?.bytes)
     }
 
-    /// Forwards a read-only call. After an authentication failure, retries the call until a
-    /// restarted plugin process has handled it, so that previews succeed as soon as the credentials
-    /// are renewed.
+    /// Forwards a read-only call, and retries up to `AUTH_FAILURES_MAX` times if authentication
+    /// fails.
+    ///
+    /// That many failures restart the plugin, and the new process rereads the credentials. A
+    /// preview therefore succeeds as soon as the credentials have been renewed.
     async fn query(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let mut retries = AUTH_FAILURES_MAX;
         loop {
@@ -342,8 +347,8 @@ impl Supervisor {
                 Status::invalid_argument(format!("cannot parse the encryption key: {error}"))
             })?),
         };
-        // Ignoring invalid settings here is safe, because a plugin that requires a sandbox refuses
-        // to start without them.
+        // Store the sandbox settings if the request has valid ones. Ignoring invalid settings is
+        // safe: a plugin that must be sandboxed is not started until the settings are known.
         if let Ok(sandbox) = serde_json::from_slice(&request.sandbox) {
             self.sandbox.get_or_init(|| sandbox);
         }

@@ -53,7 +53,8 @@ impl StartError {
                 StartProblem::NoExecutable,
                 format!("provider {name}: {file} does not exist. Reinstall the provider"),
             ),
-            // The executable exists, so `ENOENT` refers to its dynamic loader or interpreter.
+            // `exec` reported `ENOENT` although the executable exists, so the missing file is its
+            // dynamic loader or script interpreter.
             rustix::io::Errno::NOENT => (
                 StartProblem::WrongMachine,
                 format!(

@@ -44,8 +44,9 @@ impl ConfigBuilder<'_> {
         scalar.unwrap_or_else(|| self.mismatch(path, &describe_type(of), json))
     }
 
-    /// Converts a list. A lone map is accepted as a list with one object, because providers
-    /// document such attributes as blocks.
+    /// Converts a JSON array to list elements of the type `of`. If the elements are objects, a
+    /// single JSON object is accepted as a list of one, because providers document such attributes
+    /// as blocks.
     fn items(&mut self, path: &PropertyPath, json: &Json, of: &Type) -> Option<Vec<Value>> {
         match (json, of) {
             (Json::Array(items), _) => {

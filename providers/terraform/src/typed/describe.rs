@@ -32,15 +32,17 @@ pub fn type_schema(name: &str, schema: &Schema, is_data_source: bool) -> TypeSch
         .map(|(about, secret)| if secret { about.secret() } else { about })
         .collect();
     described.reference = Reference::Attribute(ID.to_owned());
-    // The plugin protocol has no general way to find an object whose id was lost.
+    // Declare that the provider cannot find the object of a create whose result was lost. The
+    // plugin protocol has no general way to search for an object without its id.
     described.capabilities.finds = When::Never;
     if is_data_source {
         described.capabilities.derived_id = true;
         described.read_only = ReadOnly::Always;
         described.cancels_safely = true;
     } else {
-        // Most services require unique names, and the schema does not reveal which types are
-        // exceptions.
+        // Assume that a replacement would have the same name as the old object, so that the old
+        // object is deleted first. Most services require unique names, and the schema does not
+        // reveal which types are exceptions.
         described.may_share_name = true;
     }
     described
@@ -86,13 +88,15 @@ fn blocks(name: &str, nested: &NestedBlock) -> PropertySchema {
     property
 }
 
-/// Returns `true` if the property has secret keys. The schema cannot mark individual keys as
-/// secret, so the whole property must be marked.
+/// Returns `true` if a property contains secrets, but its `nested` schema does not list the
+/// individual keys. The secret keys then cannot be marked, so the whole property must be marked as
+/// secret.
 fn hides_keys(nested: Option<&Nested>, has_secrets: bool) -> bool {
     has_secrets && matches!(nested, None | Some(Nested::EachOf(_)))
 }
 
-/// Returns the accepted kinds and the nested schema for a single object or a collection of objects.
+/// Describes a nested block or nested attribute as a template property. Returns the kinds of value
+/// that the property accepts (list or map), and the schema of its contents.
 fn objects(
     nesting: Nesting,
     keys: impl FnOnce() -> Vec<PropertySchema>,

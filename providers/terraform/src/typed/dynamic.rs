@@ -8,8 +8,9 @@ use super::ConfigBuilder;
 use crate::value::{Type, Value, ValueExt as _, null};
 
 impl ConfigBuilder<'_> {
-    /// Returns the type that the configuration recorded for the value at `path`, or the dynamic
-    /// type if none is recorded.
+    /// Returns the Terraform type of the property value at `path`. JSON cannot express such types,
+    /// so a Terraform configuration records them next to the properties. Returns the dynamic type
+    /// if no type is recorded.
     pub(super) fn recorded_type(&self, path: &PropertyPath) -> Type {
         let recorded = self.types.zip(path.top());
         let recorded = recorded.and_then(|(types, name)| decode_type(types.get(name)?).ok());
@@ -38,7 +39,8 @@ impl ConfigBuilder<'_> {
         match (json, recorded) {
             _ if self.is_unknown(path) => Value::dynamic(),
             (Json::Null, _) => Value::null(recorded.clone()),
-            // A number is passed as a string if a JSON parser would round it.
+            // Numbers that a JSON parser would round are passed as strings. The recorded type shows
+            // that this string is such a number, so convert it back.
             (Json::String(text), Type::Number) => {
                 Value::decimal(text).unwrap_or_else(|| Value::string(text))
             }

@@ -1,4 +1,5 @@
-//! Builds values whose declared type may contain dynamic parts.
+//! Constructors for Terraform values, including collections whose schema leaves the element type
+//! open (dynamic).
 
 use std::sync::LazyLock;
 
@@ -31,9 +32,11 @@ pub(crate) fn map_of<K: Into<Name>>(declared: &Type, entries: Vec<(K, Value)>) -
     Value::map(element, entries)
 }
 
-/// Returns the element type for a collection. If `declared` has dynamic parts and all elements have
-/// the same type, returns that type. Otherwise returns `declared`. Templates may mix types in a
-/// dynamic collection, and each element is then encoded with its own type.
+/// Chooses the element type of a collection, normally the schema's type `declared`.
+///
+/// If `declared` is wholly or partly dynamic and all elements have the same type, returns that type
+/// instead. Templates may also mix types in a dynamic collection. The type then stays dynamic, and
+/// each element is encoded with its own type.
 fn element_type<'v>(declared: &Type, elements: impl Iterator<Item = &'v Value>) -> Type {
     let mut types = elements.map(Value::ty);
     match types.next() {

@@ -42,7 +42,8 @@ impl<'a> Reader<'a> {
                 self.take(1)?;
                 Ok(Value::null(of.clone()))
             }
-            // Every MessagePack extension type encodes an unknown value.
+            // Terraform uses MessagePack extension types only for unknown values. One extension
+            // type also carries refinements, such as "not null".
             marker if is_extension(marker) => {
                 let meta = decode::read_ext_meta(&mut self.rest).map_err(|_| truncated())?;
                 let payload = self.take(meta.size as usize)?;

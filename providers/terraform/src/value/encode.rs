@@ -63,8 +63,8 @@ pub(super) fn write_number(out: &mut Vec<u8>, number: &Number) -> Result<(), Mal
     let text = number_text(number);
     match number::exact_float(&text) {
         Some(float) => done(encode::write_f64(out, float)),
-        // A float would round this number, so send a string, which providers parse at full
-        // precision.
+        // An `f64` cannot represent this number exactly. Send the number as a string, which
+        // providers parse at full precision.
         None => done(encode::write_str(out, &text)),
     }
 }

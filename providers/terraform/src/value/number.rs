@@ -93,7 +93,8 @@ pub(super) fn from_float(float: f64) -> Option<String> {
 pub(super) fn exact_float(canonical: &str) -> Option<f64> {
     let (_, fraction) = canonical.split_once('.')?;
     let float: f64 = canonical.parse().ok()?;
-    // A binary fraction with n binary places has exactly n decimal places.
+    // A float with n binary places has exactly n decimal places. So the conversion is exact if the
+    // float has at most `places` binary places, and prints as the original text.
     let places = fraction.len();
     let shifted = float * 2_f64.powi(i32::try_from(places).ok()?);
     (shifted.fract() == 0.0 && format!("{float:.places$}") == canonical).then_some(float)

@@ -8,11 +8,13 @@ use super::Malformed;
 use super::decode::Reader;
 use super::encode::{done, write_number};
 
-/// The MessagePack extension type of a refined unknown value.
+/// The MessagePack extension type of an unknown value that has refinements: known facts such as
+/// "not null".
 pub(super) const EXTENSION: i8 = 12;
 /// Maximum size of a payload that providers accept.
 const PAYLOAD_MAX_BYTES: usize = 1024;
-/// Maximum length of a string prefix. Longer prefixes are shortened.
+/// Maximum length of the known prefix that is sent with an unknown string. Longer prefixes are
+/// shortened.
 const PREFIX_MAX_BYTES: usize = 255;
 
 const IS_NULL: u8 = 1;
@@ -22,11 +24,14 @@ const MAX: u8 = 4;
 const MIN_LENGTH: u8 = 5;
 const MAX_LENGTH: u8 = 6;
 
-/// Returns the payload, or `None` if the value must be sent without refinements.
+/// Encodes the known facts about an unknown value as the payload of a MessagePack extension.
+/// Returns `None` if the value must be sent as a plain unknown, for example because no facts are
+/// known.
 pub(super) fn write(refinement: &Refinement) -> Result<Option<Vec<u8>>, Malformed> {
     let mut entries = Vec::new();
     let mut entry = |key: u8, write: &dyn Fn(&mut Vec<u8>) -> Result<(), Malformed>| {
-        // MessagePack encodes an integer below 128 as that single byte.
+        // Write the map key directly. All keys are below 128, and MessagePack encodes such an
+        // integer as a single byte with that value.
         let mut out = vec![key];
         write(&mut out).map(|()| entries.push(out))
     };
@@ -72,8 +77,9 @@ fn shortened(prefix: &str) -> String {
     Refinement::stable_prefix(ends.find_map(|end| prefix.get(..end)).unwrap_or_default())
 }
 
-/// Reads the refinements up to the first unsupported or invalid entry. Ignoring a refinement is
-/// always safe.
+/// Decodes the known facts (refinements) about an unknown value, stopping at the first unsupported
+/// or invalid entry. Ignoring a refinement is safe, because the value merely becomes less precisely
+/// known.
 pub(super) fn read(payload: &[u8]) -> Refinement {
     let mut refinement = Refinement::default();
     let mut reader = Reader::new(payload);

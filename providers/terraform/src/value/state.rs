@@ -75,8 +75,8 @@ fn value(json: &RawValue, of: &Type, depth: usize) -> Result<Value, Malformed> {
     })
 }
 
-/// Returns the text of a scalar, quoted or not, because other tools mix up strings, numbers and
-/// booleans.
+/// Returns the text of a JSON string, number or boolean, without quotes. All three are accepted
+/// because other tools confuse these types in state files, for example by writing `"1"` for `1`.
 fn scalar(text: &str) -> Result<String, Malformed> {
     match text.as_bytes().first() {
         Some(b'"') => parse(text),
@@ -85,7 +85,8 @@ fn scalar(text: &str) -> Result<String, Malformed> {
     }
 }
 
-/// Decodes the elements of an array, stopping when `types` runs out.
+/// Decodes a JSON array, using the next type from `types` for each element. Elements beyond the end
+/// of `types` are ignored.
 fn items<'t>(
     text: &str,
     types: impl Iterator<Item = &'t Type>,

@@ -69,7 +69,8 @@ fn decodes_every_valid_encoding() {
     ] {
         assert_eq!(read(bytes, &Type::Number), Ok(number(wanted)), "{bytes:?}");
     }
-    // An unknown value with a "not null" refinement.
+    // MessagePack extension type 12 encodes an unknown value with additional facts (refinements).
+    // This payload states that the value is not null.
     assert_eq!(
         read(b"\xc7\x03\x0c\x81\x01\xc2", &Type::String),
         Ok(Value::unknown_not_null(Type::String))
@@ -282,7 +283,8 @@ fn refinements_round_trip() {
     assert!(encode::value(&long, &Type::String).is_ok_and(|bytes| bytes.len() < 300));
 }
 
-/// The expected strings are durable: stored states and fingerprints contain them.
+/// Do not change the expected strings. Existing stored states use these encodings, and the
+/// fingerprints that detect changes are computed from them.
 #[test]
 fn stored_encodings_are_stable() {
     for (ty, given, state, attribute) in [

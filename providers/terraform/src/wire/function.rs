@@ -16,7 +16,8 @@ pub struct Function {
     pub r#return: Option<FunctionReturn>,
 }
 
-/// A parameter of a [`Function`]. The type is encoded as JSON.
+/// A parameter of a provider-defined [`Function`]. The `type` field holds the parameter's Terraform
+/// type, encoded as JSON.
 #[derive(Clone, PartialEq, Message)]
 pub struct FunctionParameter {
     #[prost(string, tag = "1")]

@@ -230,7 +230,8 @@ async fn install_without_origin_uses_configured_sources() {
     let any = Constraint::default();
     let installed = install(&host.places(&["one"]), &source, &any, None).await;
     let installed = installed.unwrap();
-    // With no other source left, the installed copy is returned.
+    // Install again without the source directory. The copy that is already installed must be
+    // returned.
     let again = install(&host.places(&[]), &source, &any, None).await;
     assert_eq!(again.unwrap(), installed);
     let newer = "~> 2.0".parse().unwrap();

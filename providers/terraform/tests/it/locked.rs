@@ -11,7 +11,8 @@ use crate::servers::{registry, sha256};
 use crate::signing::Signer;
 use crate::site::FakeServer;
 
-/// The `h1:` hash of `acme/box` 1.0.0 with the executable `boxes`.
+/// The `h1:` content hash of the test package `acme/box` 1.0.0, whose fake executable contains the
+/// text `boxes`.
 const CONTENTS: &str = "h1:jyZuhjaWIRJZ2zfX04GciZw33uo0byWFJde8wfAWAiY=";
 const MISMATCH: &str = "matches none of the hashes in .terraform.lock.hcl";
 
@@ -42,7 +43,8 @@ async fn error(places: &ProviderSources, requirement: &Requirement) -> String {
 #[tokio::test]
 async fn locked_version_is_kept_until_an_upgrade() {
     let host = Host::new();
-    // The package is found under the other public registry's name.
+    // Install the packages under OpenTofu's registry name. The requirement `acme/box` defaults to
+    // Terraform's registry, and must still find them.
     for version in ["1.0.0", "1.1.0"] {
         let source = "registry.opentofu.org/acme/box";
         put(

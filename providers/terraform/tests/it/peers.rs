@@ -149,6 +149,7 @@ async fn incomplete_or_mismatched_download_leaves_no_files() {
     }
     let program = executable(&places, &chosen).await.unwrap();
     assert_eq!(fs::read_to_string(&program).unwrap(), "1.0.0");
-    // The provider is now installed, so no further download is attempted.
+    // The first successful download installed the provider, so a second request returns the same
+    // executable without contacting a peer.
     assert_eq!(executable(&places, &chosen).await.unwrap(), program);
 }

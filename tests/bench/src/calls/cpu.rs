@@ -12,13 +12,14 @@ const TICKS_PER_SECOND: f64 = 100.0;
 pub(super) struct CpuTimes {
     pub(super) members: f64,
     pub(super) supervisors: f64,
-    /// The cloud, the provider plugins and the benchmark itself.
+    /// CPU time of the processes that are not part of Anneal: the simulated cloud, the provider
+    /// plugins and the benchmark itself.
     pub(super) fakes: f64,
 }
 
 impl CpuTimes {
-    /// Reads the current times. Plugin supervisors are detached from the members, so they are
-    /// recognized by `host_dir` in their arguments.
+    /// Reads the CPU times of the benchmark's processes from `/proc`. Plugin supervisors are not
+    /// children of the members, so they are recognized by `host_dir` on their command line.
     pub(super) fn capture(testbed: &Testbed, host_dir: Option<&str>) -> Self {
         let entries = fs::read_dir("/proc").into_iter().flatten().flatten();
         let processes: Vec<Process> = entries

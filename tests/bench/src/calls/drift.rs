@@ -19,7 +19,8 @@ use crate::{
     testbed::{ClusterFlags, at_least_one},
 };
 
-/// Time for the members to finish the work that follows a create, and for the first scan to start.
+/// How long to wait before measuring, so that the members can finish the work left over from
+/// creating the stack, and the first round of drift checks can start.
 const WARM_UP: Duration = Duration::from_secs(3);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

@@ -6,21 +6,24 @@
 
 use std::time::Duration;
 
-/// A set of actions and the limits that apply to all of them.
+/// A workload and its concurrency and rate limits, from which `floor` computes the shortest
+/// possible duration.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Demand {
     pub(super) actions: usize,
     /// Number of actions in the longest dependency chain.
     pub(super) depth: usize,
-    /// Total latency of the calls that an action needs.
+    /// The minimum duration of a single action: the sum of the latencies of its API calls.
     pub(super) latency: Duration,
     pub(super) concurrency: usize,
-    /// Maximum number of actions started per second, after a burst of the same size.
+    /// The rate limit, in actions started per second. The first `rate` actions may start
+    /// immediately, as a burst.
     pub(super) rate: Option<usize>,
 }
 
 impl Demand {
-    /// Returns the floor and the name of the limit that determines the floor.
+    /// Returns the shortest possible duration of the actions, and the name of the bottleneck:
+    /// `concurrency`, `dependencies` or `rate`.
     pub(super) fn floor(&self) -> (Duration, &'static str) {
         let rounds = |count: usize| self.latency * u32::try_from(count).unwrap_or(u32::MAX);
         let by_slots = rounds(self.actions.div_ceil(self.concurrency.max(1)));

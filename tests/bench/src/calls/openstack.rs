@@ -18,9 +18,10 @@ use crate::{
 
 /// The provider's limit on concurrent writes from an engine to a service.
 const WRITES_PER_SERVICE: usize = 8;
-/// Number of objects in a group that belong to Neutron, the busiest service.
+/// Number of Neutron objects in each benchmark group: the network, the subnet and the port. Neutron
+/// therefore receives more writes than any other service.
 const NEUTRON_OBJECTS_PER_GROUP: usize = 3;
-/// Length of the chain from a network to its server.
+/// Number of objects in the longest dependency chain: network, subnet, port and server.
 const DEPTH: usize = 4;
 
 pub(super) fn run(flags: &Flags) -> Result<(), String> {
@@ -37,8 +38,8 @@ pub(super) fn run(flags: &Flags) -> Result<(), String> {
     let testbed = Testbed::with_flags(variables.collect(), &flags.members, &[&capacity])?;
     let groups = flags.objects().div_ceil(OBJECTS_PER_GROUP);
     testbed.write_file(TEMPLATE, &template(groups, "tiny", "m1.nano", false))?;
-    // The lower bound on the duration assumes one write call per object. Reads, and the time that a
-    // server takes to build, are not counted.
+    // Describe the workload, from which the shortest possible duration is computed. Count one write
+    // call per object, and ignore reads and the time that a server takes to build.
     let engines = Demand {
         actions: groups * OBJECTS_PER_GROUP,
         depth: DEPTH,

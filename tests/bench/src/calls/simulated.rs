@@ -1,4 +1,5 @@
-//! A layered stack in the simulated cloud, whose journal records the times of every request.
+//! Benchmarks a stack with several dependency layers against the simulated cloud, which records the
+//! start and end time of every request.
 
 use std::{collections::BTreeMap, time::Duration};
 
@@ -20,14 +21,15 @@ use crate::testbed::{ClusterFlags, Testbed};
 
 /// Number of dependency layers. Each object references an object in the previous layer.
 const LAYERS: usize = 5;
-/// The update changes one in every `CHANGE_STRIDE` dependency chains.
+/// The benchmark's update step changes only every `CHANGE_STRIDE`th dependency chain of the stack.
 const CHANGE_STRIDE: usize = 10;
 
 /// A cluster and the simulated cloud.
 pub(super) struct CloudTestbed {
     pub(super) testbed: Testbed,
     pub(super) cloud: CloudProcess,
-    /// Present if the objects are managed through the Terraform provider.
+    /// The test provider's plugin installation. `None` if the objects are `Anneal::Http` resources,
+    /// which need no plugin.
     plugins: Option<Plugins>,
 }
 
@@ -77,7 +79,8 @@ impl CloudTestbed {
         CpuTimes::capture(&self.testbed, host_dir.map(|(_, dir)| dir).as_deref())
     }
 
-    /// Returns the rate limit of the stack's type. Types from plugins have no rate limit.
+    /// Returns the maximum calls per second for the benchmarked resource type. Only `Anneal::Http`
+    /// can have a limit; types from Terraform plugins have none.
     fn rate_limit(&self) -> Result<Option<usize>, String> {
         if self.plugins.is_some() {
             return Ok(None);
@@ -136,7 +139,8 @@ pub(super) fn run(flags: &Flags) -> Result<(), String> {
 
 /// Fails if an object was created twice, or created or deleted out of order.
 fn check_journal(journal: Vec<Record>, objects: usize) -> Result<(), String> {
-    // The checks take quadratic time, so each dependency chain is checked separately.
+    // Split the journal by dependency chain and check each part separately, because the checks take
+    // quadratic time in the number of records.
     let calls = calls(&journal);
     let mut by_chain: BTreeMap<Option<usize>, Vec<Record>> = BTreeMap::new();
     for record in journal {

@@ -24,7 +24,8 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 /// Prefix of every object name.
 const NAME_PREFIX: &str = "anneal-bench-floor";
 
-/// Kinds and IDs of the objects created for a group, in creation order.
+/// The kind and ID of each object created so far for one benchmark group (a network, a subnet, a
+/// port, a server and a volume), in creation order.
 #[derive(Clone, Debug, Default)]
 struct ObjectGroup(Vec<(&'static ObjectKind, String)>);
 
@@ -34,7 +35,8 @@ pub(super) struct FloorRun<'a> {
     pub(super) groups: usize,
     /// Number of groups processed concurrently. Calls within a group are sequential.
     pub(super) concurrency: usize,
-    /// ID (not name) of the server image. Likewise, `flavor` is a flavor ID.
+    /// The ID of the image from which servers boot. Both this field and `flavor` must be IDs, not
+    /// names.
     pub(super) image: String,
     pub(super) flavor: String,
     pub(super) timeout: Duration,

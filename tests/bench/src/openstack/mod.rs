@@ -25,7 +25,8 @@ use timings::{RunTimings, StepTiming};
 
 /// CIDR of every subnet. Overlap is harmless because each subnet has its own network.
 const CIDR: &str = "10.91.0.0/24";
-/// Number of objects per group.
+/// Number of objects in each group that the benchmark creates: a network, a subnet, a port, a
+/// server and a volume.
 pub(super) const OBJECTS_PER_GROUP: usize = 5;
 /// Performance target: Anneal's create time should be at most this multiple of the baseline.
 const TARGET_RATIO: f64 = 1.2;
@@ -40,8 +41,8 @@ pub struct Flags {
     /// environment
     #[arg(long)]
     fake: bool,
-    /// Concurrency levels for the direct API calls (the floor). Each level is tried, and the best
-    /// run is reported
+    /// Concurrency levels to try for the baseline, which calls the API directly. The best run is
+    /// reported
     #[arg(long, value_delimiter = ',', default_value = "8,16,32", value_parser = at_least_one())]
     at_a_time: Vec<usize>,
     /// Image to use for the servers
@@ -62,7 +63,8 @@ pub struct Flags {
 struct OpenStackReport {
     objects: usize,
     members: usize,
-    /// Timings of the direct API calls, one entry per concurrency level, in order.
+    /// Timings of the baseline runs, which call the OpenStack API directly instead of through
+    /// Anneal. Has one entry per concurrency level, in order.
     floor: Vec<RunTimings>,
     /// Timings of the Anneal runs. One Anneal run follows each entry in `floor`.
     anneal: Vec<RunTimings>,
@@ -191,7 +193,8 @@ impl AnnealRun<'_> {
         let submit = |verb, changed| {
             self.testbed
                 .write_file("bench.json", &self.template(changed))?;
-            // Disable drift checks, whose API calls would be attributed to the measured steps.
+            // Disable background drift checks. Otherwise their API calls would be counted as part
+            // of the create, update or delete being measured.
             let never = ["--observe-interval", "0"];
             self.timed(&[&["stack", verb, STACK, "-f", "bench.json"][..], &never].concat())
         };
@@ -233,7 +236,8 @@ impl AnnealRun<'_> {
     }
 }
 
-/// Returns a template with `groups` groups of objects. If `changed` is set, a port is renamed.
+/// Returns a template with `groups` sets of a network, a subnet, a port, a server and a volume. If
+/// `changed` is set, a port is renamed.
 pub(super) fn template(groups: usize, image: &str, flavor: &str, changed: bool) -> String {
     let mut resources = Map::new();
     let mut add = |name: String, kind: &str, properties: Value| {

@@ -37,8 +37,8 @@ pub(super) fn measure(
     let [mut patches, mut pauses, mut cancels] = [Vec::new(), Vec::new(), Vec::new()];
     testbed.write_file("bench.json", &Shape::Flat.template(size, Change::Nothing))?;
     for round in 0..rounds {
-        // Use a new stack for each change, because the previous stack may have nearly converged by
-        // now.
+        // Each change must be made while the stack is still converging. So create a new stack for
+        // every change, because the previous stack may have nearly converged by then.
         let converging = |change: &dyn Fn() -> Result<Option<ChangeSample>, String>| {
             testbed.timed(&["stack", "create", STACK, "-f", "bench.json"])?;
             let sample = change()?;
@@ -71,11 +71,13 @@ fn patch(testbed: &Testbed, size: usize, round: u32) -> Result<Option<ChangeSamp
     let resource_events = events(testbed, &["--resource", &name])?;
     let changed = last_event_index(&stack_events, "revised");
     let created = last_event_index(&resource_events, "created");
-    // The patch came too late: the resource had already been created.
+    // Discard the sample if the resource was created before the patch was committed. This benchmark
+    // measures patches of resources that are still pending.
     if created <= changed {
         return Ok(None);
     }
-    // A resource that was created from the old definition also needs an update.
+    // An `updated` event shows that the resource was first created from its definition before the
+    // patch, and then had to be updated.
     let outdated = last_event_index(&resource_events, "updated").is_some();
     Ok(Some(ChangeSample {
         committed_ms: committed.as_secs_f64() * 1e3,

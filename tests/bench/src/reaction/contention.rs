@@ -15,9 +15,11 @@ use crate::{
 
 /// Number of small stacks to time on the idle cluster.
 const SAMPLES: usize = 11;
-/// How long to wait before submitting a small stack, in order to measure the worst case. After this
-/// long without small stacks, the leader assigns the large stack's actions in bulk, so the engines'
-/// queues are at their longest.
+/// How long the benchmark submits no small stack before measuring, in order to produce the worst
+/// case.
+///
+/// If no small stack has been active for this long, the leader assigns a large stack's actions in
+/// bulk. The next small stack then finds the engines' queues at their longest.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Prints the create time of a small stack on an idle cluster and while a large stack converges.

@@ -11,7 +11,8 @@ use anneal_test_support::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventuall
 use serde_json::Value;
 
 const MEMBERS: usize = 3;
-/// Twice the default timeouts, so that a busy machine causes no elections or expired leases.
+/// Member flags that double the default lease and election timeouts, so that a busy test machine
+/// does not cause spurious elections or expired leases.
 const TIMING: [&str; 3] = [
     "--engine-lease=10s",
     "--raft-election-min=3s",
@@ -70,7 +71,8 @@ impl Cluster {
         command.spawn().unwrap()
     }
 
-    /// Waits until `pick` accepts the items that a listing command prints.
+    /// Repeatedly runs a CLI command that prints a JSON array, until `pick` returns `Some` for the
+    /// array's items. Returns that value.
     fn wait_for<T>(&self, command: [&str; 2], pick: impl Fn(&[Value]) -> Option<T>) -> T {
         eventually(&command.join(" "), TEST_TIMEOUT, || {
             let listing = self.anneal().json(&command)?;
@@ -132,7 +134,8 @@ impl Cluster {
         anneal.ok(&["engine", "forget", &format!("host-{member}")]);
     }
 
-    /// Submits a change that cannot finish yet.
+    /// Runs `anneal VERB --yes` for a change that is expected to be blocked. Asserts that the CLI
+    /// stops waiting after one second, which leaves the change pending in the cluster.
     fn submit(&self, verb: &str) {
         let output = self.anneal().run(&[verb, "--yes", "--wait=1s"]);
         assert_eq!(output.code, WAIT_EXPIRED, "{output:#?}");

@@ -251,7 +251,8 @@ fn concurrent_applies_need_no_lock() {
         });
         applies.map(|apply| apply.join().unwrap().code)
     });
-    // Exit code 5 means that the other apply superseded a committed change.
+    // At least one of the concurrent applies must succeed. The other may exit with 5, which means
+    // that its change was committed but then superseded.
     assert!(matches!(codes, [0, 0] | [0, 5] | [5, 0]), "{codes:?}");
     let name = project.output("name");
     assert!(name == "a!" || name == "b!", "{name}");

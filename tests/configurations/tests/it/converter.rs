@@ -33,8 +33,9 @@ fn edit_state(project: &Project, edit: impl FnOnce(&mut Vec<Value>)) {
     project.write(STATE, &state.to_string());
 }
 
-/// Imports the state without changing an object. Returns the template without whitespace and
-/// quotes, and the notes.
+/// Converts the Terraform state into a template and imports its objects, asserting that no object
+/// changes. Returns the generated template, with whitespace and quotes removed, and the command's
+/// standard error.
 fn import(project: &Project) -> (String, String) {
     let output = project.ok(&[&IMPORT[..], &["--wait=90s"]].concat());
     assert_eq!(project.cloud.take_changes(), [""; 0], "{}", output.err);

@@ -1,4 +1,4 @@
-//! Expressions that are evaluated during the apply.
+//! Tests for expressions in Terraform configurations whose values are known only during the apply.
 
 use anneal_test_configurations::Project;
 use serde_json::json;

@@ -1,5 +1,7 @@
-//! Plans that omit unchanged modules. In the mode `verify`, the member compares each such plan with
-//! a full plan, so a command fails if the two differ.
+//! Tests for incremental plans, which skip the modules that have not changed.
+//!
+//! In `verify` mode, the member also computes a full plan for each incremental plan, and the
+//! command fails if the two differ.
 
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{Launch, MemberProcess};
@@ -201,8 +203,8 @@ fn incremental_and_full_plans_agree_over_random_edits() {
         }
         match random(6) {
             0 | 1 => project.ok(&["plan"]),
-            // `--refresh` forces a full plan, which changes the stack without updating the cache
-            // that incremental plans use.
+            // `--refresh` forces a full plan, which does not update the cache that incremental
+            // plans use. The apply therefore changes the stack and leaves that cache stale.
             2 => project.ok(&["apply", "--yes", "--refresh"]),
             _ => project.apply(),
         };
@@ -226,8 +228,9 @@ fn changes_outside_the_configuration_reach_omitted_modules() {
     project.cloud.set_value("outside", 9);
     assert_plans("module.secret.terraform_data.first will be updated");
 
-    // Remove module instance `e` with a full plan, which bypasses the plan cache, and then restore
-    // the files. The cache sees no edit, but the plan must still recreate `e`.
+    // Make the cache of incremental plans stale: delete the module instance `e` with `--refresh`,
+    // which bypasses the cache, and then restore the files. The files now match the cache again,
+    // but the plan must still recreate `e`.
     project.edit("e = 2,", "");
     project.ok(&["apply", "--yes", "--refresh"]);
     write(&project, 0);
@@ -251,7 +254,8 @@ fn changing_an_input_reads_only_the_instances_of_its_module() {
     project.ok(&["plan", "--refresh", "--detailed-exitcode"]);
 }
 
-/// A module that keeps returning its first input.
+/// A Terraform module whose output keeps the value that its input had at the first apply.
+/// `ignore_changes` discards later values.
 const PIN: &str = r#"
 variable "value" {}
 resource "terraform_data" "pin" {
@@ -299,9 +303,12 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
     project.edit("@SOUTH@", south.cloud.endpoint());
     create(&project);
 
-    // `module.region` keeps its first input, `north`. The first planning attempt has not loaded
-    // that stored value, so it reads the data source through the `south` provider. The next attempt
-    // must read again, because reusing that result would destroy both items.
+    // Change the input of `module.region` to `south`. The module ignores changes, so its output
+    // stays `north` and the plan must be empty.
+    //
+    // The first planning attempt has not loaded the stored value yet, and reads the data source
+    // through the `south` provider. The second attempt must read again, because reusing that result
+    // would destroy both items.
     project.edit(r#"= "north""#, r#"= "south""#);
     project.edit(r#"region["north"]"#, "region[module.region.value]");
     project.assert_no_changes();

@@ -5,12 +5,14 @@ use std::process::{Child, Stdio};
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
-/// Returns a `rehearsal_thing` block whose object has the name of the resource.
+/// Returns the HCL of a `rehearsal_thing` resource. `name` is both the block's label and its `name`
+/// argument, and `body` holds any further arguments.
 pub(crate) fn thing(name: &str, body: &str) -> String {
     format!("resource \"rehearsal_thing\" \"{name}\" {{\n  name = \"{name}\"\n{body}\n}}\n")
 }
 
-/// Applies `blocks` on a running member, and discards the record of the creates.
+/// Creates a project from `blocks`, starts a member and applies the project. Clears the fake
+/// cloud's change log, so that the test sees only later changes.
 pub(crate) fn applied(blocks: &[String]) -> Project {
     let project = Project::new(&blocks.concat()).with_provider().served();
     project.apply();

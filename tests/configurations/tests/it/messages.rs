@@ -1,4 +1,4 @@
-//! The messages for common mistakes.
+//! Tests the error messages that the CLI prints for common mistakes with Terraform configurations.
 
 use anneal_test_configurations::Project;
 

@@ -13,7 +13,8 @@ const EXPORT: [&str; 6] = [
     STATE,
 ];
 const IMPORT: [&str; 4] = ["apply", "--yes", "--import-state", STATE];
-/// The `size` in [`MAIN`], which no 64-bit number holds exactly.
+/// The value of the `size` argument in [`MAIN`]. Neither a 64-bit integer nor a 64-bit float can
+/// represent this number exactly.
 const LARGE_NUMBER: &str = "12345678901234567890123";
 
 const MAIN: &str = r#"

@@ -8,7 +8,8 @@ use crate::lifecycle::{applied, assert_applies, spawn_apply, thing};
 
 const CREATE_FIRST: &str = "lifecycle { create_before_destroy = true }";
 
-/// Makes the provider fail an `operation` until `../fault` is removed.
+/// Returns resource arguments that make the test provider fail `operation` for as long as the file
+/// `../fault` exists, and creates that file.
 fn fault(project: &Project, operation: &str) -> String {
     project.write("../fault", "");
     let file = project.path("../fault");
@@ -19,7 +20,8 @@ fn clear_fault(project: &Project) {
     std::fs::remove_file(project.path("../fault")).unwrap();
 }
 
-/// Applies `blocks` to a project without objects, and discards the record of the creates.
+/// Runs the first apply of a project, with `blocks` as its `main.tf`. Clears the fake cloud's
+/// change log, so that the test sees only later changes.
 fn apply_initial(project: &Project, blocks: &[String]) {
     project.write("main.tf", &blocks.concat());
     project.apply();

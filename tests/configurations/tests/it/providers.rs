@@ -1,4 +1,5 @@
-//! The built-in types, and the values, metadata and working directory that plugins receive.
+//! Tests for the built-in resource types such as `terraform_data`, and for the values, metadata and
+//! working directory that Anneal passes to provider plugins.
 
 use std::process::Stdio;
 

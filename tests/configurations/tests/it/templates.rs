@@ -3,8 +3,10 @@
 use anneal_test_configurations::Project;
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
-/// The address of `workload` contains the cluster's id, so each cluster has its own address. All
-/// addresses lead to the same cloud, which records the order of the calls.
+/// A template in which the provider `workload` is configured from the resource `cluster`.
+///
+/// The provider's endpoint URL contains the id of `cluster`, so replacing `cluster` changes the
+/// URL. Every such URL leads to the same fake cloud, which records the order of the calls.
 const CLUSTER: &str = r#"
 heat_template_version: 2021-04-16
 providers:
@@ -23,7 +25,8 @@ resources:
   cluster: { type: rehearsal_thing, properties: { name: cluster, place: west } }
 "#;
 
-/// Like [`CLUSTER`], but the workload runs on the cloud whose URL is the value of `address`.
+/// Like [`CLUSTER`], but the resource `app` is created in a separate fake cloud. The parameter
+/// `address` gives the URL of that cloud.
 const REMOTE: &str = r#"
 heat_template_version: 2021-04-16
 parameters: { address: { type: string } }
@@ -55,7 +58,8 @@ fn edit(project: &Project, old: &str, new: &str) {
     project.write("app.yaml", &template.replacen(old, new, 1));
 }
 
-/// Applies the template, and returns the changes in the project's own cloud.
+/// Runs `anneal up`, and returns the changes that `project.cloud` has recorded since they were last
+/// taken.
 fn up(project: &Project) -> Vec<String> {
     project.ok(&UP);
     project.cloud.take_changes()
@@ -116,14 +120,17 @@ fn old_workload_is_deleted_through_the_old_cluster() {
     let policy = "cluster: { replacement_policy: create_first,";
     edit(&project, "cluster: {", policy);
     project.ok(&["up", "app.yaml", &address_of(&old)]);
-    // This object gets the id that the workload has in the old cloud.
+    // Create an unrelated object in the new cloud, with the same id that `app` has in the old
+    // cloud. A delete sent to the wrong cloud would remove this object.
     new.cloud.insert("unrelated", 1);
     project.ok(&["up", "app.yaml", &address_of(&new)]);
     assert_eq!(old.cloud.take_changes(), ["create app", "delete app"]);
     assert_eq!(new.cloud.take_changes(), ["create app"]);
 }
 
-/// Returns a project whose workload runs at an address that the cluster can change in place.
+/// Returns a project for the `REMOTE` template, in which the `workload` provider takes its endpoint
+/// from the `comment` of the resource `cluster`. That property can be updated without a
+/// replacement.
 fn project_with_mutable_address() -> Project {
     project(&REMOTE.replace("place", "comment"))
 }
@@ -180,8 +187,8 @@ fn address_that_changes_in_place_replaces_the_workload() {
     project.ok(&["apply", "app.yaml", "--yes", &address_of(&new)]);
     assert_eq!(old.cloud.take_changes(), ["create app", "delete app"]);
     assert_eq!(new.cloud.take_changes(), ["create app"]);
-    // The old and the new object have the same id. If the delete had been sent to the new cloud, it
-    // would have removed the new object.
+    // Both clouds assigned the same id to `app`. The new object's survival therefore proves that
+    // the delete went to the old cloud.
     assert_eq!(new.cloud.object("app")["id"], id);
 }
 
@@ -239,7 +246,8 @@ fn files_in(directory: &std::path::Path) -> Vec<Vec<u8>> {
 fn running_member_recovers_from_a_revoked_token_without_revealing_it() {
     let project = project(CLUSTER).served();
     up(&project);
-    // A drift check leaves the token in the engine's cache.
+    // Run a drift check, so that the engine caches the current token. Then revoke that token by
+    // changing the login file.
     project.ok(&["stack", "check", "app"]);
     project.write("../login", "evening");
     let deleted = project.ok(&["stack", "delete", "app", "--wait"]);

@@ -1,4 +1,5 @@
-//! Computed provider configurations, and ephemeral and write-only values.
+//! Tests for provider configurations that are computed from other resources, and for ephemeral and
+//! write-only values.
 
 use std::fs;
 use std::path::Path;
@@ -56,14 +57,16 @@ const PASSWORD: &str = r#"
 
 const APPLY_WITH_PASSWORD: [&str; 4] = ["apply", "--yes", "-var", "password=hunter2"];
 
-/// Creates a project whose provider, like real providers, sends a password only with other changes.
+/// Creates a project in which the test provider sends a new password only if another argument
+/// changes too, as real providers do.
 fn with_password(source: &str) -> Project {
     let project = Project::new(source).with_provider();
     project.write("../mode", "keep_password");
     project
 }
 
-/// Creates a project whose provider's token comes from `rehearsal_login` in a block of this `mode`.
+/// Creates a project in which the provider gets its token from a `rehearsal_login` block. `mode` is
+/// the block's keyword, such as `data` or `ephemeral`.
 fn with_login(mode: &str) -> Project {
     let project = Project::new(r#"resource "rehearsal_thing" "a" { name = "a" }"#);
     project.install_provider("1.0.0", "REHEARSAL_LOGIN=1");
@@ -187,8 +190,8 @@ fn ephemeral_resource_is_opened_once_for_an_apply_and_closed() {
         }"#,
     );
     project.apply();
-    // The ephemeral resource is opened three times: for the plan that is shown, for the plan that
-    // the apply repeats, and once for all five creates.
+    // Expect three opens of the ephemeral resource: one for the displayed plan, one when the apply
+    // plans again, and one that all five creates share.
     let calls = project.take_calls();
     assert_eq!(calls["OpenEphemeralResource"], 3);
     assert_eq!(calls["CloseEphemeralResource"], 3);
@@ -326,7 +329,8 @@ fn token_that_expires_during_an_apply_is_renewed_once_for_all_resources() {
     );
     project.apply();
     assert_eq!(project.cloud.names().len(), 9);
-    // The plan, the first call and the renewal each read the token.
+    // The data source that supplies the token is read only three times: for the plan, for the first
+    // provider call, and when the token is renewed.
     assert_eq!(project.take_calls()["ReadDataSource"], 3);
 }
 

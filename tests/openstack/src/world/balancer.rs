@@ -460,7 +460,8 @@ fn list(
         .objects
         .filter_by("kind", kind.plural)
         .filter(is_match);
-    // All results fit on the first page, so any later page is empty.
+    // The fake returns all results on the first page. A request with a `marker` asks for a later
+    // page, so return no objects.
     let found = found.filter(|_| marker.is_none());
     let found: Value = found.map(|object| balancers.render(kind, object)).collect();
     let mut body = json!({ kind.plural: found });

@@ -122,7 +122,8 @@ fn create(world: &mut World, kind: &str, mut object: Value, body: &Value) -> Api
     begin(world, object, body, "CREATE")
 }
 
-/// Stores the changed object as `PENDING`, and schedules the end of `action`.
+/// Applies `changes` to a zone or record set, and sets its status to `PENDING`. One tick later, the
+/// object becomes `ACTIVE`, or is removed if `action` is `DELETE`.
 fn begin(world: &mut World, mut object: Value, changes: &Value, action: &'static str) -> ApiResult {
     merge(&mut object, changes);
     merge(

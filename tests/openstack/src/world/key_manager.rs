@@ -98,7 +98,8 @@ pub(crate) fn handle(world: &mut World, request: &ApiRequest) -> ApiResult {
     }
 }
 
-/// Returns the fields of a new secret that the request does not contain.
+/// Returns the default and derived fields of a new Barbican secret. Fails if the request has a
+/// payload but no content type.
 fn secret(body: &Value) -> Result<Value, Box<ApiResponse>> {
     let mut secret = json!({ "metadata": {}, "mode": null, "algorithm": null, "bit_length": null });
     if body["payload"].is_string() {

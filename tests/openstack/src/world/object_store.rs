@@ -157,7 +157,8 @@ impl Container {
             .with_header("x-container-bytes-used", bytes.to_string())
     }
 
-    /// Handles a request for an object. Versions are always stored in the object's own container.
+    /// Handles a request for a Swift object. If versioning is enabled, overwritten versions are
+    /// kept in the same container, regardless of which container `x-versions-location` names.
     fn handle_object(&mut self, request: &ApiRequest, name: &str, now: u64) -> ApiResponse {
         let versions = format!("{:03x}{name}/", name.len());
         let is_versioned = self.headers.contains_key("x-versions-location");

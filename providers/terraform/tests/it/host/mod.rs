@@ -54,7 +54,8 @@ impl Host {
         ProviderSources::of_environment(&self.path("host"), &variables)
     }
 
-    /// Lists all files under a directory recursively, including files in staging directories.
+    /// Recursively lists the files below the directory `name`, as relative paths. Includes any
+    /// temporary files that an unfinished installation left behind.
     pub(crate) fn files_in(&self, name: &str) -> Vec<String> {
         let top = self.path(name);
         let (mut open, mut found) = (vec![top.clone()], Vec::new());

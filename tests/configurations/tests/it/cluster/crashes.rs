@@ -1,4 +1,5 @@
-//! Applies that are interrupted by `SIGKILL`, or that run concurrently.
+//! Tests for applies on a cluster when a member or the CLI is killed with `SIGKILL`, and for
+//! applies that run concurrently.
 
 use std::fs;
 use std::process::Child;
@@ -39,8 +40,9 @@ locals {
 "#;
 
 const CREATES: [&str; 3] = ["create a", "create b", "create c"];
-/// The expected changes if the create of `b` is lost and Anneal adopts the existing object. The
-/// extra update is needed because the cloud does not store all arguments of `b`.
+/// The changes that the cloud should record if the result of creating `b` is lost, and Anneal then
+/// adopts the existing object. The cloud does not store all arguments of `b`, so the adopted object
+/// differs from the configuration and needs an update.
 const ADOPTION: [&str; 4] = ["create a", "create b", "update b", "create c"];
 const DELETES: [&str; 3] = ["delete c", "delete b", "delete a"];
 
@@ -83,7 +85,8 @@ impl Stalled {
         command.wait().unwrap();
     }
 
-    /// Lets the provider respond, waits for the command, and returns all changes of the cloud.
+    /// Unblocks the stalled provider call, and waits for the CLI command and the cluster to finish.
+    /// Returns all changes that the fake cloud recorded.
     fn finish(mut self, cluster: &Cluster) -> Vec<String> {
         fs::remove_file(cluster.project.path(&self.gate)).unwrap();
         if let Some(command) = self.command {
@@ -96,7 +99,8 @@ impl Stalled {
     }
 }
 
-/// Calls `crash` inside a create, a replacement and a destroy. Each change must happen once.
+/// Runs a create, a replacement and a destroy, and calls `crash` while each of them is blocked in a
+/// provider call. Asserts that the cloud sees every change exactly once despite the crashes.
 fn crash_in_each_phase(crash: impl Fn(&mut Cluster, &mut Stalled, &str)) {
     let mut cluster = Cluster::start(project());
     let run = |cluster: &mut Cluster, verb: &str, change: &str| {
@@ -135,7 +139,8 @@ fn killing_the_executing_member_repeats_no_change() {
         let is_leader_too = verb == "destroy";
         cluster.make_leader((executor + usize::from(!is_leader_too)) % MEMBERS);
         cluster.kill(executor);
-        // The command fails while the host has no engine, but the cluster resumes by itself.
+        // Discard the CLI command, which fails while the host has no engine. The cluster must
+        // finish the change by itself once the member has restarted.
         stalled.kill_command();
         cluster.restart(executor);
     });
@@ -149,8 +154,8 @@ fn killing_the_command_and_running_it_again_repeats_no_change() {
     });
 }
 
-/// Simulates the permanent loss of the host that is creating `b`. Returns the changes that the
-/// cloud has seen so far.
+/// Starts an apply, and permanently removes the executing host while it is creating the resource
+/// `b`. Returns the changes that the fake cloud has recorded so far, such as `create a`.
 fn lose_host_during_create(cluster: &mut Cluster) -> Vec<String> {
     let mut stalled = Stalled::start(cluster, "apply", "create b");
     stalled.kill_command();
@@ -186,8 +191,8 @@ fn object_that_cannot_be_found_is_not_created_again() {
     let present = format!("--present={}", object["id"].as_str().unwrap());
     let anneal = cluster.anneal();
     anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
-    // The lost engine may have been assigned `c` together with `b`. In that case, the outcome of
-    // `c` is unknown too and must be resolved.
+    // The lost engine may have been assigned the creates of `b` and `c` in one batch. The outcome
+    // of `c` is then unknown too, and the apply fails until `c` is resolved as absent.
     if anneal.run(&["apply", "--yes"]).code != 0 {
         anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.c", "--absent"]);
     }

@@ -29,7 +29,9 @@ output "cwd" {
 }
 "#;
 
-/// Applies the project while member 0 is the leader, and then makes member 1 the leader.
+/// Returns a cluster in which the stack's working directory is on a follower's host. The project is
+/// applied while member 0 leads, which places the directory on host 0. Member 1 then becomes the
+/// leader.
 fn pinned_to_follower() -> Cluster {
     let project = Project::new("");
     let farewell = project.path("../farewell").display().to_string();
@@ -43,7 +45,8 @@ fn pinned_to_follower() -> Cluster {
     cluster
 }
 
-/// Applies through a follower, and returns the root module's directory.
+/// Runs `anneal apply` against member 2, a follower. Returns the working directory in which the
+/// cluster ran the root module.
 fn apply(cluster: &Cluster) -> PathBuf {
     cluster.through(2).ok(&["apply", "--yes"]);
     directory(cluster)
@@ -116,8 +119,8 @@ fn directory_of_a_removed_host_starts_empty_after_a_review() {
     let unreviewed = cluster.anneal().run(&["apply", "--yes", "saved"]);
     assert!(unreviewed.err.contains("was lost"), "{unreviewed:#?}");
 
-    // Remove `b` from the configuration. Its deletion must still run on the host to which the
-    // working directory moves.
+    // Remove `b` by setting `count = 0`. The host that had the stack's working directory is gone,
+    // so the directory moves to another host, and the deletion of `b` must run on that host.
     let source = cluster.project.read("main.tf");
     let header = "resource \"terraform_data\" \"b\" {";
     let source = source.replace(header, &format!("{header}\n  count = 0"));
@@ -194,8 +197,9 @@ fn directory_of_an_abandoned_stack_is_kept() {
     let anneal = cluster.anneal();
     anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
 
-    // Create and delete a second stack. Once its directory is gone, the cleanup has certainly run,
-    // and must have kept the abandoned stack's directory.
+    // The cleanup of working directories runs in the background. To be sure that it has run, create
+    // and delete a second stack and wait for that stack's directory to disappear. The abandoned
+    // stack's directory must still exist then.
     cluster.make_leader(0);
     anneal.ok(&["apply", "--yes", "--stack", "other"]);
     let other = anneal.ok(&["output", "--stack", "other", "-raw", "cwd"]);

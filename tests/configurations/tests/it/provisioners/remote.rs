@@ -70,7 +70,8 @@ resource "terraform_data" "a" {{
 
 /// Runs `sshd` in inetd mode, so that no process outlives its connection. Returns the port.
 fn start_server(project: &Project) -> u16 {
-    // Only root needs this directory, and only root can create it.
+    // `sshd` requires `/run/sshd` only when it runs as root. Other users cannot create the
+    // directory, so ignore the error.
     let _ = fs::create_dir_all("/run/sshd");
     let [host, ecdsa, authorized] = ["host", "host_ecdsa", "authorized"].map(|it| project.path(it));
     let settings = format!(

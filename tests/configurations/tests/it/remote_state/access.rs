@@ -39,7 +39,8 @@ outputs:
 /// The CLI arguments that plan the Terraform configuration and the YAML template, respectively.
 const PLANS: [&[&str]; 2] = [&["plan"], &["plan", "../web.yaml"]];
 
-/// Returns a project whose configuration and `../web.yaml` read `output`.
+/// Returns a project with a Terraform configuration and a template (`../web.yaml`), both of which
+/// read the output named `output` from another stack.
 fn readers_of(output: &str) -> Project {
     let project = Project::new(&CONFIGURATION.replace("cidr", output)).served();
     project.write("../web.yaml", &TEMPLATE.replace("cidr", output));
@@ -50,7 +51,8 @@ fn apply_net(project: &Project) {
     apply_sibling(project, "net", NET, &["--namespace", "shared"]);
 }
 
-/// Returns a runner that presents a new token with the given arguments of `token create`.
+/// Creates an API token by running `anneal token create` with the arguments `grants`. Returns a CLI
+/// runner that authenticates with that token.
 fn with_token(project: &Project, grants: &str) -> Anneal {
     let command = format!("token create {grants}");
     let token = project.ok(&Vec::from_iter(command.split(' '))).out;

@@ -40,7 +40,8 @@ const SERVER: &str = r#"
     output "cidr" { value = terraform_data.server.output }
 "#;
 
-/// Applies the stack `net`, and returns a project that reads it.
+/// Returns a project whose `main.tf` consists of `data_source` and `body`. Also applies a second
+/// stack, `net`, whose outputs the data source can read.
 fn reader(data_source: &str, body: &str) -> Project {
     let project = Project::new(&format!("{data_source}{body}")).served();
     apply_sibling(&project, "net", NET, &[]);

@@ -1,4 +1,5 @@
-//! `OS::Heat::Stack` with `external_id` reads an existing stack.
+//! Tests for templates that read an existing stack through an `OS::Heat::Stack` resource with
+//! `external_id`.
 
 use anneal_test_configurations::Project;
 use anneal_test_support::{TEST_TIMEOUT, eventually};

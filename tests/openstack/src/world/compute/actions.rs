@@ -48,7 +48,8 @@ pub(super) fn require_state<'a>(
     Ok(server)
 }
 
-/// Starts `task`, which moves the server to `state` after a tick.
+/// Sets the server's task state to `task`. After one tick (the fake's delay for an asynchronous
+/// step), clears the task and sets the VM state to `state`, unless another task has taken over.
 fn begin_task(world: &mut World, id: &str, task: &'static str, state: &'static str) {
     if let Some(server) = world.compute.servers.get_mut(id) {
         let now = server.state;

@@ -82,7 +82,8 @@ pub(super) fn handle_interfaces(
         }
         ("DELETE", Some(port)) => {
             require_state(world, id, "detach_interface", &ATTACHABLE_STATES)?;
-            // Nova responds before checking that the port belongs to the server.
+            // Real Nova accepts the request before checking that the port belongs to the server. So
+            // return 202 for an unrelated port too, and detach nothing.
             if !world.network.ports_of(id).any(|item| item["id"] == port) {
                 return Ok(ApiResponse::empty(202));
             }
@@ -299,8 +300,8 @@ fn add_volume(world: &mut World, request: &ApiRequest, id: &str) -> ApiResult {
     };
     let mut rendered = render_attachment(request, id, &disk);
     if let Some(fields) = rendered.as_object_mut() {
-        // Unlike a `GET` response, this response always has `id` and never has `attachment_id` or
-        // `bdm_uuid`.
+        // Match real Nova: the response to attaching a volume always has `id`, and never has
+        // `attachment_id` or `bdm_uuid`. A `GET` of the attachment differs in these fields.
         fields.shift_remove("attachment_id");
         fields.shift_remove("bdm_uuid");
     }

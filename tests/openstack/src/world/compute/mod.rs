@@ -269,7 +269,8 @@ fn limits(world: &World, request: &ApiRequest) -> Value {
         "totalRAMUsed": sum("ram"), "totalCoresUsed": sum("vcpus"), "totalInstancesUsed": servers().count(),
         "totalServerGroupsUsed": groups,
     });
-    // Only older microversions report the limits for features that Nova has since removed.
+    // Limits for features that Nova has removed, as `(last microversion that reports them, limit
+    // names)`.
     let older = [
         (
             35,

@@ -38,7 +38,8 @@ pub(super) struct Server {
     pub(super) old_flavor: Value,
     /// Image ID, or `None` if the server boots from a volume.
     pub(super) image: Option<String>,
-    /// The body of the create request, used for attributes that have no field of their own.
+    /// The body of the request that created the server. Attributes without a dedicated field in
+    /// this struct are read from this value.
     pub(super) spec: Value,
     pub(super) hints: Value,
     pub(super) metadata: Value,

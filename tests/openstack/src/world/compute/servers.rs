@@ -282,7 +282,8 @@ pub(super) fn delete(world: &mut World, id: &str) -> ApiResult {
     Ok(ApiResponse::empty(204))
 }
 
-/// Permanently deletes a server after one tick, along with the ports and volumes that it owns.
+/// Starts the permanent deletion of a server and of the ports and volumes that it owns. The
+/// deletion completes after one tick, the fake's delay for an asynchronous step.
 pub(super) fn hard_delete(world: &mut World, id: &str) -> ApiResult {
     let Some(server) = world.compute.servers.get_mut(id) else {
         return Err(no_route());

@@ -9,7 +9,8 @@ use crate::{
     time::{new_id, now},
 };
 
-/// Placeholder for the ID of the group into which the rule is copied.
+/// A placeholder for `remote_group_id` in a default security group rule. When the rule is copied
+/// into a new group, the placeholder becomes that group's ID.
 const PARENT: &str = "PARENT";
 
 /// The rule templates. The initial set allows all egress, and ingress from within the same default
@@ -72,7 +73,8 @@ impl Network {
         Ok(self.defaults.0.add(object))
     }
 
-    /// Copies the default rules in which the boolean field `flag` is set into a new security group.
+    /// Adds the default rules to a new security group. `flag` names a boolean field of the rule
+    /// templates, and only templates in which that field is `true` are copied.
     pub(super) fn add_default_rules(&mut self, group: &Value, flag: &str) {
         let time = now();
         let is_custom = group["name"] != "default";

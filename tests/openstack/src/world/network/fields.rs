@@ -13,13 +13,14 @@ use crate::{
 pub(super) enum FieldType {
     /// A string of at most 255 characters.
     Text,
-    /// A boolean, or its string form.
+    /// A JSON boolean, or a string such as `"true"`.
     Flag,
     /// An integer, or its string form.
     Number,
     /// A UUID.
     Id,
-    /// Any value. Validated elsewhere, if at all.
+    /// Any JSON value. The generic type check is skipped, although the code for a specific resource
+    /// type may validate the value.
     Any,
 }
 
@@ -76,7 +77,8 @@ const fn reserved(name: &'static str, field_type: FieldType, mutability: Mutabil
     }
 }
 
-/// A default value that marks a field as omitted. Used for fields where null is a meaningful value.
+/// The default for fields that must distinguish "omitted from the request" from an explicit null.
+/// The value is the empty JSON string.
 pub(super) const OMITTED: &str = "\"\"";
 
 /// Schema of a Neutron resource type.
@@ -444,8 +446,9 @@ impl NeutronKind {
 }
 
 impl Field {
-    /// Returns whether `value` is this field's default and all users can read the field. Setting
-    /// such a value requires no privileges.
+    /// Returns `true` if `value` is this field's default and the field is not hidden from regular
+    /// users. Any user may send such a value, even for a field that otherwise only administrators
+    /// may set.
     fn is_default(&self, value: &Value) -> bool {
         let (CreateOnly(default) | Mutable(default)) = self.mutability else {
             return false;

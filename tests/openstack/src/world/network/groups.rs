@@ -13,7 +13,8 @@ use crate::{
     time::{new_id, now},
 };
 
-/// Fields that identify a rule, in addition to its protocol and remote prefix.
+/// The fields that are compared to detect a duplicate security group rule. The protocol and the
+/// remote IP prefix must match too, but are compared separately.
 const RULE_KEY_FIELDS: [&str; 7] = [
     "security_group_id",
     "direction",

@@ -23,8 +23,8 @@ const NON_FILTER_PARAMS: [&str; 6] = [
     "page_reverse",
 ];
 
-/// Returns a predicate for the request's filters on IDs. Applying these filters to the stored
-/// objects avoids copying the whole table for each request.
+/// Returns a predicate for the request's `id`, `network_id` and `device_id` filters. The predicate
+/// works on the stored objects, so a listing copies only the matches instead of the whole table.
 pub(super) fn prefilter(request: &ApiRequest) -> impl Fn(&&Value) -> bool {
     let filters = ["id", "network_id", "device_id"].map(|field| {
         let given = request.query.iter().filter(|(name, _)| name == field);

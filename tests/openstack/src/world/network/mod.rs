@@ -284,8 +284,8 @@ impl Network {
                     .enumerate()
                     .map(|(at, rule)| {
                         let mut rule = rule.clone();
-                        // Neutron exposes `standard_attr_id` only for rules embedded in their
-                        // group.
+                        // Real Neutron includes `standard_attr_id` in a rule only when the rule is
+                        // listed inside its security group, so add the field here.
                         rule["standard_attr_id"] = at.into();
                         rule
                     });

@@ -96,7 +96,8 @@ impl Network {
         }))
     }
 
-    /// Creates a service port with administrator rights.
+    /// Creates a port for Neutron's own use, such as a router port. Runs with administrator rights,
+    /// regardless of who sent the request.
     pub(super) fn create_service_port(
         &mut self,
         mut spec: Value,

@@ -96,7 +96,8 @@ impl Network {
             routes.extend_from_slice(spec);
         }
         let mut changed = self.update("routers", caller, id, &json!({ "routes": routes }))?;
-        // Neutron exposes these internal router fields only in this response.
+        // Add the internal router fields that real Neutron returns only when extra routes are added
+        // or removed.
         merge(
             &mut changed,
             &json!({

@@ -23,7 +23,8 @@ pub(crate) fn reserve(
     let volume = find(world, caller, id)?;
     let status = text(&volume["status"]);
     let shared = volume["multiattach"] == true && status == "in-use";
-    // A volume created for a new server is reserved before its creation has finished.
+    // Also accept `creating` and `downloading`. When Nova creates a volume for a new server, it
+    // reserves the volume before the creation has finished.
     if !shared && !["available", "creating", "downloading"].contains(&status) {
         return Err(not_reservable(world, id, status));
     }

@@ -73,8 +73,10 @@ fn create(world: &mut World, request: &ApiRequest) -> ApiResult {
     json_response(202, "backup", summary)
 }
 
-/// Restores a backup immediately. As in Cinder, the metadata of the source volume is copied to the
-/// target. An unknown backup is accepted, so that tests can import a volume that was restored
+/// Restores a backup to a volume, without the usual asynchronous delay. As in Cinder, the metadata
+/// of the backed-up volume is copied to the target.
+///
+/// An unknown backup ID is accepted too, so that tests can import a volume that was restored
 /// earlier.
 fn restore(world: &mut World, request: &ApiRequest, id: &str) -> ApiResponse {
     let target = &request.body["restore"]["volume_id"];

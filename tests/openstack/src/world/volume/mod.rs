@@ -27,8 +27,8 @@ pub(crate) use volumes::{create, remove};
 /// Highest supported microversion (3.71).
 const MAX_MICROVERSION: u32 = 71;
 
-/// Cinder's state. Each object stores its owner in `project_id`, which responses rename to the
-/// corresponding extension attribute.
+/// The state of the fake Cinder. Each object stores its owner in `project_id`. Responses rename
+/// that field to the API extension attribute that Cinder uses for the object's type.
 #[derive(Debug, Default)]
 pub(crate) struct Volumes {
     volumes: Table,
