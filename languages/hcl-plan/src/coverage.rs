@@ -10,7 +10,8 @@ use crate::state::StateObject;
 /// The reason why a block cannot be planned yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeferralReason {
-    /// Holds the name of the block's unknown argument: `count`, `for_each` or `enabled`.
+    /// The block's instances cannot be determined, because its `count`, `for_each` or `enabled` is
+    /// not known yet. Holds the name of that argument.
     UnknownInstances(&'static str),
     /// The block is in a module whose `count`, `for_each` or `enabled` is not known yet. Holds the
     /// address of that module.

@@ -12,7 +12,7 @@ const MAX_SHORT_DISTANCE: usize = 4096;
 /// A match of at least this many bytes is accepted at once. For a shorter match, the compressor
 /// first checks whether a longer match starts at the next byte.
 const LAZY_LENGTH: usize = 16;
-/// A match of this length ends the search.
+/// The compressor stops looking for a longer match once a match has at least this many bytes.
 const SUFFICIENT_LENGTH: usize = 128;
 const MAX_CANDIDATES: usize = 128;
 const TOKENS_PER_BLOCK: usize = 1 << 14;

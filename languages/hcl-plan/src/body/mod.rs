@@ -67,7 +67,8 @@ struct Dynamic {
 }
 
 impl Template {
-    /// Returns the references of all expressions, without the iterators of `dynamic` blocks.
+    /// Returns the references, such as `var.a`, in the block's arguments and nested blocks.
+    /// References to the iterator variable of a `dynamic` block are excluded.
     pub(crate) fn traversals(&self) -> Vec<&Traversal> {
         self.traversals_of(|_| true)
     }

@@ -195,7 +195,9 @@ fn effective_config(task: &InstanceTask<'_>) -> Value {
     }
 }
 
-/// Requests a plan for the new object of a replacement, to which `ignore_changes` does not apply.
+/// If the first plan requires a replacement, builds a second request that plans the new object as a
+/// creation, without applying `ignore_changes`. A tainted object needs no second request, because
+/// its first plan was already a creation.
 fn replacement_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     let is_needed =
         task.detail.change.as_ref()?.action.is_replace() && !task.prior.as_ref()?.tainted;
