@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, VecDeque};
 /// A set of per-key FIFO queues, served in round-robin order.
 #[derive(Debug)]
 pub(crate) struct FairQueue<K, T> {
-    /// Contains no empty queues.
+    /// The items of each key. A key is removed when its queue becomes empty.
     queues: BTreeMap<K, VecDeque<T>>,
     /// The keys of `queues`, in the order in which they are served.
     rotation: VecDeque<K>,

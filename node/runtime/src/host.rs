@@ -71,8 +71,9 @@ impl Host {
         (!self.is_configured).then_some(&self.id)
     }
 
-    /// Whether an engine's recorded `host` refers to the machine with the detected id. The recorded
-    /// id may be unhashed.
+    /// Returns whether the host id `host` names the same machine as the automatically `detected`
+    /// id. `host` may be a raw machine id, as Anneal's first release stored, whereas `detected` is
+    /// hashed.
     pub fn matches_detected_id(host: &str, detected: &str) -> bool {
         host == detected || hashed(host) == detected
     }
@@ -86,14 +87,16 @@ impl Host {
         let Some(unhashed) = &self.unhashed else {
             return Ok(self.id.clone());
         };
-        // A member that has just joined has no local state yet.
+        // Catch up with the leader before looking for this machine among the registered engines. A
+        // member that has just joined still has an empty replica.
         replica.linearize().await.map_err(|error| error.status())?;
         let is_known = replica.read(|machine| {
             let mut engines = machine.engines();
             engines.any(|engine| *engine.row.host == **unhashed)
         });
-        // While a downgrade to the first release is possible, keep the id that the first release
-        // would use.
+        // At feature level 0, the cluster can still be downgraded to Anneal's first release, which
+        // uses the unhashed machine id. Use that id too, so that a downgrade does not change the
+        // host id.
         let may_downgrade = replica.level().get() == 0 && hashed(unhashed) == self.id;
         match is_known || may_downgrade {
             true => Ok(unhashed.clone()),
@@ -157,7 +160,8 @@ mod tests {
                 && Host::matches_detected_id(BARE, &host.id)
         );
         assert!(!Host::matches_detected_id("web", &host.id));
-        // The unhashed value that the first release used is still recognized.
+        // Anneal's first release used the raw machine id as the host id, even `uninitialized`. That
+        // value must still be recognized.
         let early = Host::from(None, "uninitialized\n", "web");
         assert_eq!(early.id, "web");
         assert_eq!(early.unhashed.as_deref(), Some("uninitialized"));

@@ -97,8 +97,9 @@ impl AuthLayer {
                 .authenticate(&connection, request.headers()),
             needs,
         ) {
-            // Authentication failed, but the request may still carry a resource token. Admit it as
-            // anonymous and, like a public call, do not track it.
+            // Authentication failed, but this method also accepts a resource's signal token in the
+            // request body. Admit the caller as anonymous. As for public methods, do not register
+            // an open call on the connection.
             (Err(_), RequiredAccess::RoleOrResourceToken(_)) => {
                 let permit = Permit::issue(Caller::anonymous(), needs)?;
                 request.extensions_mut().insert(permit);
@@ -168,8 +169,8 @@ impl AuthLayer {
             .get(token::HEAT_HEADER)
             .and_then(|presented| presented.to_str().ok());
         let presented = presented.unwrap_or_default().to_owned();
-        // Only pass on Anneal access tokens. Heat clients send a placeholder token even when
-        // authentication is disabled.
+        // Copy Heat's token header to `Authorization` only if it holds an Anneal access token. Heat
+        // clients send a placeholder token even when authentication is disabled.
         if token::is_access_token(&presented)
             && let Ok(presented) = format!("{BEARER}{presented}").parse()
         {

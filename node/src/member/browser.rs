@@ -115,7 +115,8 @@ impl BrowserAuth {
             .as_ref()
             .and_then(|external_user| external_user.authorization_header());
         if let Some(connection) = request.extensions_mut().get_mut::<ConnectionInfo>() {
-            // Keep the addresses and TLS state of the actual connection.
+            // Take the credentials from the session, but keep the addresses and the TLS flag of the
+            // connection that sent this request.
             *connection = ConnectionInfo {
                 addresses: connection.addresses.clone(),
                 is_secure: connection.is_secure,

@@ -15,8 +15,8 @@ use super::Context;
 
 /// Delay before contacting an unreachable member again.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
-/// Maximum time that admission waits for existing members to identify their machine. The background
-/// check covers members that do not respond in time.
+/// How long a join request waits for existing members to report their machine fingerprint, which
+/// reveals a cloned host. Members that respond too late are covered by the background check.
 const ADMISSION_CHECK_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// An engine whose host id matches the host being checked.
@@ -52,7 +52,8 @@ async fn is_on_other_machine(
     let peer = identify(replica.channels(), &candidate.address)
         .await
         .ok()?;
-    // The first release does not report a machine fingerprint.
+    // A fingerprint is empty if unavailable, for example from Anneal's first release. Do not report
+    // a different machine in that case.
     let known = !peer.machine.is_empty() && !machine.is_empty();
     let is_expected_member = peer.member_id == candidate.engine.member;
     is_expected_member.then_some(known && peer.machine != machine)

@@ -77,8 +77,8 @@ pub(super) struct OpenCall {
     started_at: u64,
 }
 
-/// Error returned when a client that is not a member makes a call on a connection slot reserved for
-/// members.
+/// The connection limit for clients is reached. The connection was accepted only because some
+/// capacity is reserved for cluster members, and the caller is not a member.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) struct ConnectionLimitReached;
 
@@ -159,7 +159,7 @@ impl Connections {
         let Some((addresses, connection)) = address_pair(info)
             .and_then(|addresses| Some((addresses, table.connections.get_mut(&addresses)?)))
         else {
-            // The connection was already evicted.
+            // The connection was evicted from the registry, so the call cannot be tracked.
             return Ok(None);
         };
         connection.is_member |= is_member;
@@ -297,8 +297,8 @@ fn address_pair(info: &TcpConnectInfo) -> Option<AddressPair> {
 /// Returns the connection limit for a given open file limit.
 fn connection_limit(files: usize) -> usize {
     let available = files.saturating_sub(RESERVED_FILES);
-    // If the file limit is too low for the full reserve, still allow a quarter of the descriptors
-    // for connections.
+    // With a low file limit, `RESERVED_FILES` would leave few descriptors or none. Always allow a
+    // quarter of the limit for connections.
     available.max(files / 4).min(MAX_CONNECTIONS)
 }
 
@@ -364,7 +364,7 @@ mod tests {
                 .begin_call(&info(3), true, Arc::default())
                 .is_ok()
         );
-        // The connection now belongs to a member and is never evicted.
+        // A cluster member has now used connection 3, which exempts that connection from eviction.
         let other = admit(&connections, 4);
         let _another = admit(&connections, 5);
         assert!(other.close.is_cancelled() && !late.close.is_cancelled());

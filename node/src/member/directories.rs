@@ -1,4 +1,5 @@
-//! Keeps the working directories of Terraform configurations in step with the replicated state.
+//! Updates the working directories of Terraform configurations when their stacks change, and
+//! removes the directories of destroyed stacks.
 
 use std::{io, sync::Arc, time::Duration};
 
@@ -20,9 +21,11 @@ use tokio_util::sync::CancellationToken;
 
 /// Minimum time between two cleanups, each of which lists all working directories.
 const MIN_CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
-/// Time between two cleanups while the log does not grow.
+/// Interval between cleanups of working directories in an idle cluster, where no new log entry
+/// triggers a cleanup.
 const MAX_CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
-/// Number of a deleted stack's events that are held in memory at a time.
+/// Page size for reading a deleted stack's events, which show whether its working directory can be
+/// removed.
 const PAGE_EVENTS: usize = 1024;
 
 fn directories(replica: &Replica) -> WorkingDirectories {
@@ -94,8 +97,8 @@ fn was_destroyed(replica: &Replica, stack: StackId) -> io::Result<bool> {
         |_| (),
         |(), rows| {
             let mut page = rows.events(Some(stack), (0, 0), PAGE_EVENTS)?;
-            // Check that the history starts at the stack's creation. A stack's id is the index of
-            // the log entry that created the stack.
+            // Give up if early events were pruned. A stack's id is the log index of its creation,
+            // so a complete history starts at that index.
             if page.first().is_none_or(|first| first.index != stack.0) {
                 return Ok(false);
             }

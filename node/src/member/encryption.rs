@@ -116,8 +116,8 @@ impl FileVersion {
 }
 
 impl Encryption {
-    /// Loads the master keys and opens the data keys. The caller must already hold the data
-    /// directory.
+    /// Loads the master keys and uses them to decrypt the data keys. The caller must already have
+    /// locked the data directory.
     pub(super) async fn open(config: &Config) -> Result<Self, KeyError> {
         let (masters, last_version) = match &config.encryption {
             None => (Vec::new(), None),

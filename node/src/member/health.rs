@@ -40,7 +40,8 @@ pub(super) async fn report(context: Context, reporter: HealthReporter) {
     loop {
         let is_ready = match not_ready_reason(&context) {
             None => true,
-            // After catching up once, the member stays ready for as long as it has a leader.
+            // Lagging behind the leader keeps a member from becoming ready, but does not make a
+            // ready member unready.
             Some(NotReadyReason::Behind) => serving,
             Some(NotReadyReason::ShuttingDown | NotReadyReason::NoLeader) => false,
         };

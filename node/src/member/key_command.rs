@@ -75,7 +75,8 @@ async fn run_with_timeout(command: &str, time_limit: Duration) -> Result<String,
 async fn read_capped(pipe: Option<impl AsyncRead + Unpin>) -> Vec<u8> {
     let mut output = Vec::new();
     if let Some(mut pipe) = pipe {
-        // Read errors are ignored here and surface later as a missing key.
+        // Ignore read errors. The output is then incomplete, which is reported when the key is
+        // parsed.
         let _ = (&mut pipe)
             .take(MAX_KEY_BYTES)
             .read_to_end(&mut output)

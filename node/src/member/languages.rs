@@ -17,8 +17,9 @@ use anneal_hcl_compile::{HclEvaluator, is_hcl_body};
 use anneal_template::Hot;
 use serde_json::Value;
 
-/// Compiles HOT, and evaluates the bodies of both HOT and Terraform configurations. Configurations
-/// are compiled by `anneal-configuration`, because compiling them requires a plan.
+/// Compiles Heat templates (HOT), and evaluates compiled resources and outputs of both HOT and
+/// Terraform. Terraform configurations are compiled by `anneal-configuration` instead, because
+/// compiling them requires a plan.
 pub(super) struct Languages;
 
 fn evaluator(body: &[u8]) -> &'static dyn Evaluator {

@@ -181,7 +181,8 @@ async fn open_files(
     let directory = Arc::clone(directory);
     let opened = tokio::task::spawn_blocking(move || {
         if seals.is_on() {
-            // Record the required format version before any encrypted data is written.
+            // Raise the directory's format version before writing encrypted data, so that a release
+            // without encryption refuses to open the directory.
             directory.format_marker().raise(MIN_ENCRYPTION_LEVEL)?;
         }
         let log = LogStore::open_sealed(&directory.log(), cache_bytes, &seals)?;
@@ -224,8 +225,9 @@ impl Member {
         let channels = Channels::new(tls.clone());
         let (cache_bytes, seals) = (config.replica.log_cache_bytes, encryption.data().clone());
         let (log, files) = open_files(&directory, cache_bytes, seals).await?;
-        // Contact the peers before binding the port. Otherwise members that start simultaneously
-        // would wait for each other's responses.
+        // Contact the peers before binding the port. A bound port accepts connections but does not
+        // respond until startup is complete, so members that start together would wait for each
+        // other.
         let existing = resume_identity(&config, &log, &files, &channels).await?;
         let bound = Listener::bind(&config, tls.clone()).await?;
         let listen_address = bound.as_ref().map(|bound| bound.address.clone());
@@ -386,8 +388,8 @@ impl Member {
         drop(parts);
         let replica = context.replica.clone();
         drop(context);
-        // Peer streams end when Raft stops. Streams that remain open after the grace period are
-        // cancelled.
+        // Wait for the listener while stopping the replica, because streams from peers end only
+        // when Raft stops. Cancel any stream that is still open after the grace period.
         let listener = async {
             let Some((mut serving, abort)) = listener else {
                 return;

@@ -100,7 +100,8 @@ pub(super) async fn start(
     Ok(vec![engine, workers, late])
 }
 
-/// Connects the runtime to the evaluator of Terraform configurations.
+/// Implements the runtime's `LateEvaluator` with `LateInputs`, which evaluates Terraform arguments
+/// such as ephemeral values at call time.
 struct ConfigurationInputs(Arc<LateInputs>);
 
 impl LateEvaluator for ConfigurationInputs {

@@ -80,14 +80,14 @@ impl Service<Request<Body>> for PortService {
     type Future = ResponseFuture;
 
     fn poll_ready(&mut self, context: &mut Context<'_>) -> Poll<Result<(), Infallible>> {
-        // The HTTP router is always ready.
+        // Only the gRPC service needs polling, because the HTTP router is always ready.
         self.grpc.poll_ready(context)
     }
 
     fn call(&mut self, mut request: Request<Body>) -> ResponseFuture {
-        // The header marks a request that a member sent on behalf of a namespace, such as a
-        // webhook. Its socket belongs to the member's own Unix user, so the request must not get
-        // that user's local access.
+        // Members set this header when they call a URL for a namespace, such as a webhook. If that
+        // URL points back at this port, the socket belongs to the member's own Unix user. Ignore
+        // the local user, so that the namespace does not gain that user's access.
         if request
             .headers()
             .contains_key(anneal_provider::SANDBOX_HEADER)

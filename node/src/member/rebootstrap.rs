@@ -189,8 +189,8 @@ pub async fn restore_keeping(
 /// unusable. The original files are then left unchanged.
 pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, MemberError> {
     anneal_provider::choose_tls();
-    // The operator's certificate may be client-only, in which case the other members cannot be
-    // contacted.
+    // Continue with a warning if TLS cannot be set up. The operator may have only a client
+    // certificate, which cannot be used to contact the other members.
     let channels = config::read_tls(config).inspect_err(
         |why| tracing::warn!(%why, "cannot check whether the other members are still running"),
     );
@@ -265,7 +265,8 @@ async fn open_offline(
 ) -> Result<(LogStore, ReplicaStorage), MemberError> {
     let mut offline = Config::new(directory.path());
     offline.encryption.clone_from(&config.encryption);
-    // Disable the engine, so that the keys in the shared host directory are not opened.
+    // A capacity of 0 disables the engine, so `Encryption::open` does not touch the keys in the
+    // directory that this host's engines share.
     offline.capacity = 0;
     let encryption = Encryption::open(&offline).await?;
     let cache_bytes = config.replica.log_cache_bytes;

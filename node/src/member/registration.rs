@@ -53,7 +53,8 @@ fn registration_state(context: &Context) -> Registration {
     match membership.get_node(&context.replica.member_id()) {
         Some(node) if node.address == context.address => Registration::Current,
         Some(_) => Registration::NeedsUpdate,
-        // An empty membership means that this member has never been admitted, so it must register.
+        // Other members are listed, but this member is not. An empty membership (the next arm)
+        // instead means that this member was never admitted and must register.
         None if membership.nodes().next().is_some() => Registration::NotListed,
         None => Registration::NeedsUpdate,
     }
@@ -74,14 +75,15 @@ async fn until_removed(context: &Context, identity: &mut Identity) {
         let outcome = match registration_state(context) {
             Registration::NeedsUpdate => register(context, identity).await,
             // No leader has been in contact for a while, so ask the peers whether this member was
-            // removed. The local membership cannot tell: it may predate the removal, and a joining
-            // member replays memberships from before its admission.
+            // removed. The local membership is unreliable in both directions: a removed member may
+            // still be listed, and a new member is not listed while replaying old log entries.
             Registration::Current | Registration::NotListed
                 if last_leader_contact.elapsed() > REMOVAL_CHECK_DELAY =>
             {
                 last_leader_contact = Instant::now();
-                // If this member's admission was never confirmed, ask to join again. The membership
-                // entry that it saw may not have been committed.
+                // Normally, ask only for an address update (`moves`). If this member's admission
+                // was never confirmed, ask to join instead, because the log entry that added the
+                // member may not have been committed.
                 let moves = identity.standing() != Standing::Joins;
                 enlist_via_peers(context, identity, moves).await
             }
@@ -97,8 +99,8 @@ async fn until_removed(context: &Context, identity: &mut Identity) {
 /// The outcome of a registration attempt.
 #[derive(PartialEq, Eq)]
 enum EnlistOutcome {
-    /// The member is not known to be removed. The membership will show whether the request
-    /// succeeded.
+    /// No peer reported that this member was removed. If the request succeeded, the change will
+    /// appear in the Raft membership.
     Pending,
     /// The member was removed from the cluster.
     Removed,
@@ -120,8 +122,8 @@ async fn register(context: &Context, identity: &Identity) -> EnlistOutcome {
     }
 }
 
-/// Sends an `Enlist` request to each known peer until a peer responds. With `moves`, the request
-/// only updates the address of an existing member.
+/// Asks the known peers, one at a time until one responds, to add this member to the cluster. If
+/// `moves` is set, asks only to update the address of an existing member.
 async fn enlist_via_peers(context: &Context, identity: &Identity, moves: bool) -> EnlistOutcome {
     let roster = context.replica.roster();
     let known = context.replica.membership();

@@ -31,8 +31,9 @@ use tonic::{Code, Status};
 
 use super::{Config, Context, MemberError, log_recovery::recover_own_entries};
 
-/// Timeout for a `Meet` request. Exceeds `IDENTIFY_TIMEOUT`, because the peer may first have to
-/// check for a duplicate of this member.
+/// Timeout for the `Meet` RPC, which exchanges member lists. Longer than `IDENTIFY_TIMEOUT`,
+/// because the peer may first call `Identify` to check whether another process has this member's
+/// id.
 const EXCHANGE_TIMEOUT: Duration = Duration::from_secs(4);
 /// How long a member must be unreachable before the first warning is logged.
 const UNREACHABLE_WARNING_DELAY: Duration = Duration::from_secs(10);
@@ -146,8 +147,9 @@ pub(super) async fn check_with_peers(
                 // is still running.
                 tracing::error!("{}", duplicate_cluster_message(&new_member_address));
             }
-            // A rolled-back directory is reported only after all peers were contacted. If any peer
-            // detects a duplicate process, that error is more useful.
+            // Report that the data directory was rolled back only now, after contacting all peers.
+            // A later peer might have found another process with this member's id, which is the
+            // more useful error.
             return rolled_back.map_or(Ok(()), |error| Err(MemberError::RolledBack(error)));
         }
         let responses = next.into_iter().map(async |address| {
@@ -170,8 +172,8 @@ pub(super) async fn check_with_peers(
                 continue;
             }
             if peer.cluster_id != identity.cluster_id {
-                // Another cluster may have taken over an address that this member merely
-                // remembered. The mismatch is only an error if the operator configured the address.
+                // The peer belongs to another cluster. Fail only if the operator configured this
+                // address. An address learned from earlier peers may simply have been reused.
                 if configured_addresses(config).any(|named| named == address) {
                     return Err(MemberError::OtherCluster {
                         own: identity.cluster_id.clone(),
@@ -259,7 +261,8 @@ async fn exchange_with_all(context: &Context) {
             // Propagate a panic from any exchange task.
             () = exchanges.panicked() => {}
             changed = servers.changed() => if changed.is_err() {
-                // Raft has stopped. The task that supervises Raft reports the cause.
+                // The channel closes when Raft stops. Exit silently, because the task that
+                // supervises Raft reports the cause.
                 return;
             },
             _ = data.changed() => {}
@@ -267,8 +270,8 @@ async fn exchange_with_all(context: &Context) {
     }
 }
 
-/// The exchange tasks, keyed by member id and membership address. A task is restarted when its
-/// member's address changes.
+/// One task per peer that sends this member's roster (its list of members) to that peer. Keyed by
+/// the peer's id and address, so that a task is restarted when the address changes.
 #[derive(Default)]
 struct ExchangeTasks {
     tasks: JoinSet<()>,
@@ -368,9 +371,9 @@ async fn try_exchange(
                 return Err(status.message().into());
             }
             Ok(peer) if descends_from(&peer.cluster_id, &own.cluster_id) => {
-                // The peer belongs to a cluster that was re-bootstrapped from this one. Two
-                // clusters must never manage the same resources, so stop if the new cluster has
-                // been resumed or this cluster has no leader.
+                // The peer's cluster was restored or recovered from this cluster, and both must
+                // never manage the same resources. Stop this member, unless the new cluster is
+                // still paused and this cluster still has a leader.
                 if is_resumed(replica.channels(), &address).await || !wait_for_leader(context).await
                 {
                     let why = left_behind_message(&address);

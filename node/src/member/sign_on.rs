@@ -1,5 +1,6 @@
-//! The parts of single sign-on that wait for an identity provider. Authentication itself is
-//! synchronous, and uses only cached keys.
+//! The asynchronous steps of single sign-on, which contact the identity provider to renew tokens
+//! and download signing keys. They run before authentication, which is synchronous and uses only
+//! cached keys.
 
 use std::sync::Arc;
 

@@ -173,7 +173,7 @@ async fn compare_keys(context: &Context) {
         .encryption
         .data()
         .mark(&replica.addressee().cluster_id);
-    // Older releases do not report their key.
+    // A leader on an older release reports no key fingerprint. Assume that its key matches.
     let theirs = theirs.encryption.unwrap_or(own);
     let found = describe_key_mismatch((replica.member_id(), own), (leader.member_id, theirs));
     replica.alarms().set("encryption_differs", found);

@@ -93,8 +93,8 @@ pub fn with_attribution<F: Future>(
 /// Records the author name that the client supplied in the current request.
 pub fn set_claimed_author(by: &str) {
     let _ = ATTRIBUTION.try_with(|attribution| {
-        // Leave a forwarded identity unchanged, because it is already complete. Forwarded
-        // identities have no source address.
+        // Only record the name for a direct caller, which has a `source_ip`. For a forwarded
+        // request, the forwarding member has already supplied the complete identity.
         if attribution.source_ip.is_some() && !by.is_empty() {
             let mut claimed = attribution
                 .claimed

@@ -24,8 +24,8 @@ impl StateDigest {
     pub fn with_change(self, key: &[u8], value: Option<&[u8]>) -> Self {
         let value = match value {
             Some(value) => XxHash3_64::oneshot(value),
-            // Sentinel value for a deleted row. A real row value is extremely unlikely to have this
-            // hash.
+            // A deleted row has no value to hash, so use `u64::MAX`. A real value is extremely
+            // unlikely to have this hash.
             None => !0,
         };
         let parts = [self.0, XxHash3_64::oneshot(key), value];
@@ -40,7 +40,8 @@ impl StateDigest {
 /// State digests keyed by log index.
 pub(crate) type Digests = BTreeMap<u64, u64>;
 
-/// The most recent digests, sampled at the indexes where members compare them.
+/// The state digests at recent multiples of `SAMPLE_INTERVAL_ENTRIES`. Members compare these
+/// digests to detect diverged replicas.
 #[derive(Debug, Default)]
 pub(crate) struct DigestHistory(Digests);
 

@@ -6,8 +6,8 @@
 
 use std::time::{Duration, Instant};
 
-/// How long a small stack counts as active after it was served. Creating a stack takes several
-/// round trips through the log.
+/// How long a small stack counts as active after being assigned work. Large stacks are throttled
+/// during this period, which must span the several log round trips needed to create a small stack.
 const ACTIVE_PERIOD: Duration = Duration::from_millis(200);
 
 /// The two most recently served small stacks, keyed by `K`. Two entries are enough to tell whether

@@ -11,14 +11,17 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::CommandKind;
 use anneal_store::replica::{Leadership, ProposeError, Replica};
 
-/// Interval between checks of the file and of the member's activity.
+/// Polling interval while waiting for a test to write the clock file, or for the member to become
+/// idle.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// Time after which ready but unassigned work is assumed to have no worker.
+/// How long to wait for ready work to be assigned before advancing the test clock anyway. After
+/// this time, no worker is assumed to be available for that work.
 const UNASSIGNED_TIMEOUT: Duration = Duration::from_secs(2);
 /// Longest skip, in milliseconds: 100 years, which keeps the state time far from overflowing.
 const MAX_SKIP_MS: u64 = 100 * 365 * 24 * 3_600_000;
 
-/// Serves the requests in `file` forever. Does nothing without a file.
+/// Polls `file` forever, and advances the clock by the number of milliseconds that a test writes to
+/// the file. Does nothing if `file` is `None`.
 pub async fn serve(replica: &Replica, file: Option<&Path>) -> Infallible {
     let Some(file) = file else {
         return std::future::pending().await;
@@ -73,7 +76,8 @@ fn next_timer_ms(machine: &StateMachine, now_ms: u64) -> Option<u64> {
         .min()
 }
 
-/// Waits until no action is running or about to start. A jump would make such an action time out.
+/// Waits until no action is running or about to start. Advancing the clock any earlier would make
+/// such an action time out.
 async fn wait_until_idle(replica: &Replica, leadership: &Leadership) {
     let mut last_busy = Instant::now();
     loop {

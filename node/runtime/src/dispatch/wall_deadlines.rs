@@ -14,13 +14,14 @@ use anneal_store::replica::{Leadership, ProposeError, Replica};
 use futures_util::future::try_join_all;
 use serde_json::json;
 
-/// Interval between checks. Unless a wait is due, a check only compares the state machine's clock
-/// with the wall clock.
+/// Interval between checks for `Anneal::Wait` resources that have reached their wall-clock
+/// deadline. Most checks are cheap, because they only compare two clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How far the state machine's clock may fall behind the wall clock before waits are corrected, in
-/// milliseconds.
+/// How late an `Anneal::Wait` may end, in milliseconds, when the state machine's clock has fallen
+/// behind the wall clock. A wait that would end later is signalled at its wall-clock deadline.
 const TOLERATED_LAG_MS: u64 = 500;
-/// Maximum number of concurrent proposals. Many waits can be due after a long outage.
+/// Maximum number of signals proposed at once to end overdue `Anneal::Wait` resources. Many can be
+/// overdue after a long outage.
 const MAX_CONCURRENT_SIGNALS: usize = 256;
 
 pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), ProposeError> {

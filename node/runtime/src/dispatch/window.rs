@@ -20,28 +20,32 @@ const TARGET_QUEUE_DELAY: RangeInclusive<Duration> =
     Duration::from_millis(3)..=Duration::from_millis(9);
 /// Additive increase of the window per round.
 const INCREASE_STEP: u32 = 32;
-/// The window shrinks by `size / DECREASE_DIVISOR` per round.
+/// When the queueing delay is too high, the window shrinks by `size / DECREASE_DIVISOR` per round
+/// trip.
 const DECREASE_DIVISOR: u32 = 8;
-/// Interval between measurements of the base RTT.
+/// Interval between measurements of the base round-trip time: the latency of an inline action
+/// without queueing delay.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(10);
-/// Number of rounds that a base RTT measurement lasts. Only the last round is sure to be free of
-/// actions that were assigned before the measurement started.
+/// Number of round trips for which the window stays minimal while the base round-trip time is
+/// measured. Earlier actions may still be queued in all but the last round trip.
 const MEASURING_ROUNDS: u32 = 3;
 
-/// The inline action window of one engine.
+/// An adaptive limit on the number of inline actions in flight on one engine, similar to a TCP
+/// congestion window.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     size: u32,
     base_rtt: BaseRtt,
     round: Option<Round>,
-    /// Whether the window was full during the current round.
+    /// Whether the number of actions in flight reached `size` during the current round trip.
     full: bool,
 }
 
 /// The round-trip time without queueing delay.
 #[derive(Clone, Copy, Debug)]
 enum BaseRtt {
-    /// A measurement is in progress and lasts `rounds` more rounds.
+    /// The base round-trip time is being measured with a minimal window, for `rounds` more round
+    /// trips.
     Measuring {
         rounds: u32,
     },
@@ -51,7 +55,7 @@ enum BaseRtt {
     },
 }
 
-/// A sequence of samples that spans one round-trip time.
+/// The latency samples collected during one round trip through the log.
 #[derive(Clone, Copy, Debug)]
 struct Round {
     started_at: Instant,
@@ -79,7 +83,8 @@ impl Window {
         }
     }
 
-    /// Records that the window is full.
+    /// Records that the engine had the maximum number of inline actions in flight during the
+    /// current round trip.
     pub(super) fn mark_full(&mut self) {
         self.full = true;
     }

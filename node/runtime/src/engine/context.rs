@@ -45,7 +45,7 @@ pub struct Context {
     pub assigns_after: Option<Arc<SetOnce<()>>>,
     /// Finds the dependents that a replacement affects.
     pub replaced_along: ReplacedAlong,
-    /// Runs before each action that is placed on this host.
+    /// Updates a stack's files on this host before each action that must run on this host.
     pub prepare_host: PrepareHost,
     /// Becomes true when the member stops accepting new work.
     pub draining: watch::Receiver<bool>,

@@ -25,7 +25,7 @@ pub(crate) enum ProviderOperation<'a> {
     Apply(ApplyRequest<'a>),
     /// Like `Apply`, for a resource that may be replaced but must not be updated in place.
     ReplaceOnly(ApplyRequest<'a>),
-    /// Reads the object's actual state after a lost call.
+    /// Reads the object's actual state after a provider call whose outcome is unknown.
     Probe(ReadRequest<'a>),
     /// Reads the object identified by `external_id`.
     ReadExternal(ReadRequest<'a>),

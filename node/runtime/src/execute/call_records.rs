@@ -1,5 +1,7 @@
-//! Removes obsolete call records from the host. Calls that can outlive their engine leave a record
-//! on disk, which is needed until the call's result is in the log.
+//! Cleans up the on-disk records of provider calls.
+//!
+//! Some calls keep running after their engine dies, and leave a record on the host from which their
+//! outcome can be recovered. The record is obsolete once the call's result is in the Raft log.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -13,8 +15,9 @@ use super::request::ProviderEnv;
 
 /// Maximum interval between cleanups. A few stale records on disk are harmless.
 const MAX_INTERVAL: Duration = Duration::from_secs(10 * 60);
-/// Initial interval between cleanups. At startup, calls may still be running or their results may
-/// not be applied yet, so their records are checked again soon.
+/// Initial interval between cleanups of call records. Short, because the first cleanup after
+/// startup must keep the records of calls that are still running or whose results are not applied
+/// yet.
 const INITIAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Periodically removes obsolete call records. Runs until the executor stops.
@@ -42,9 +45,10 @@ fn remove_obsolete(hosts: &dyn Hosts, replica: &Replica, env: &ProviderEnv) -> s
     })
 }
 
-/// Returns whether the result of the call with this idempotency key may still be requested.
+/// Returns whether the on-disk record of the call with this idempotency key must be kept, because a
+/// probe may still need the call's outcome.
 ///
-/// Keys from other clusters always count as needed. So do keys from entries that this replica has
+/// Records of other clusters are always kept. So are records from log entries that this replica has
 /// not applied yet, because another engine on the host may be further ahead.
 fn is_needed(machine: &StateMachine, cluster_id: &str, applied_index: u64, key: &str) -> bool {
     let Some((instance, effect)) = parse_key(cluster_id, key) else {
@@ -55,8 +59,8 @@ fn is_needed(machine: &StateMachine, cluster_id: &str, applied_index: u64, key: 
     effect > applied_index || pending.is_some_and(|it| it.key == effect)
 }
 
-/// Parses an idempotency key into its instance and effect. Returns `None` if the key belongs to
-/// another cluster.
+/// Parses an idempotency key of the form `CLUSTER-INSTANCE-ACTION-EFFECT` into the instance id and
+/// the effect number. Returns `None` if the key is malformed or belongs to another cluster.
 fn parse_key(cluster_id: &str, key: &str) -> Option<(InstanceId, u64)> {
     let mut parts = key.rsplitn(4, '-');
     let effect = parts.next()?.parse().ok()?;

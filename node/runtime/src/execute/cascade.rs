@@ -65,14 +65,13 @@ pub(super) async fn add_dependents(
                  replacement_policy for both resources"
             ));
         }
-        // A dependent must stay until its own replacement exists, so do not delete this object
-        // first either. Terraform propagates `create_before_destroy` to dependencies in the same
-        // way.
+        // A dependent must be replaced create-before-delete, so this object must be too. Terraform
+        // propagates `create_before_destroy` to dependencies in the same way.
         Some(_) => *may_share_name = false,
         None => {}
     }
-    // Report the dependents even if they are not deleted first, because some of them may be
-    // protected.
+    // Report the affected dependents even for a create-before-delete replacement, because some of
+    // them may be protected against replacement.
     *along = found.instances;
     result
 }

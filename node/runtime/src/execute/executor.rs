@@ -58,7 +58,7 @@ pub(super) struct RunningCall {
 
 /// The result of preparing one step.
 enum PreparedStep {
-    /// The assignment has ended, so no result is reported.
+    /// The action is no longer assigned to this engine. Skip the step without reporting a result.
     Dropped,
     Finished(ActionResult),
     Call(Box<ProviderRequest>),
@@ -76,8 +76,8 @@ impl Executor {
         }
     }
 
-    /// Runs the leading actions that complete without blocking. Returns the remaining actions,
-    /// which must be passed to `run_chunk`.
+    /// Runs actions from the front of `actions` on the current thread, and stops at the first that
+    /// could block. The caller must pass the returned remainder to `run_chunk`.
     pub(super) fn run_inline(
         &self,
         mut actions: VecDeque<AssignedAction>,
@@ -147,7 +147,8 @@ impl Executor {
                     // the call and its report.
                     let guard = CallGuard::begin(&self, &request);
                     let mut scopes = Scopes::before_call(&self.replica, &request);
-                    // The action may also call other providers, such as data sources.
+                    // Run the whole action in the namespace's sandbox, because the action may call
+                    // other providers too, for example to read a data source.
                     let sandbox = request.snapshot.sandbox.clone();
                     let result = sandbox
                         .scope(self.call_provider(*request, &guard, &mut scopes, &mut chunk))
@@ -270,7 +271,8 @@ impl Executor {
                 signal_wait: Some(_),
                 ..
             }) => {}
-            // Dependent steps must not start after an unhealthy or missing object either.
+            // The object is unhealthy or missing. Do not mark the step as done, so that its
+            // dependents in the chunk do not start.
             ActionResult::Done(ReportedObject {
                 unhealthy: true, ..
             })
@@ -403,8 +405,8 @@ impl Executor {
         let latest = BootTime::now().plus_ms(timeout_ms);
         let not_after = self.engine.to_boot_time(assignment.not_after_ms);
         let not_after = not_after.map(|time| time.min(latest));
-        // Without a lease, the deadline cannot be converted to local time. Use a deadline in the
-        // past, which prevents the call.
+        // Converting the deadline to local time needs the clock reading from a lease renewal. If
+        // the engine has none, use a deadline in the past, which prevents the call.
         let not_after = not_after.unwrap_or(BootTime { boot_ms: 0 });
         let progress = call_progress.map(|call_progress| call_progress as Arc<dyn Progress>);
         request.context(&self.env, not_after, cancel, progress)
@@ -430,9 +432,11 @@ impl Executor {
         }
     }
 
-    /// Interrupts calls that the operator has cancelled, and superseded calls that are safe to
-    /// interrupt. All other calls run to completion, because a half-finished migration is worse
-    /// than an unnecessary one.
+    /// Interrupts the provider calls that the operator has cancelled.
+    ///
+    /// A call that a newer revision has made obsolete is interrupted only if that is known to be
+    /// safe. Otherwise the call runs to completion: for example, a half-finished migration is worse
+    /// than an unnecessary migration.
     pub(super) fn cancel_superseded(&self) {
         let running: Vec<(InstanceId, Token, bool)> = lock(&self.running)
             .iter()

@@ -32,7 +32,8 @@ pub(crate) fn result_from_read(
                 partial_object: None,
             });
         }
-        // A failed read has no side effects.
+        // The object was only read, so report that nothing was changed, whatever the provider
+        // claims.
         Err(failure) => Err(Failure {
             verdict: FailureEffect::NothingDone,
             ..failure

@@ -29,14 +29,16 @@ struct Predecessor {
     physical_id: Text,
 }
 
-/// The context needed to run handover steps for an action.
+/// Moves attachments, such as ports, between a replaced object and its replacement during one
+/// action.
 struct Handover<'a> {
     shared: &'a Executor,
     ctx: &'a CallContext,
     request: &'a ProviderRequest,
 }
 
-/// Calls the provider, running the handover steps before and after the call.
+/// Calls the provider. For a replacement, also runs the steps before and after the call that move
+/// attachments, such as ports, between the old and the new object.
 pub(super) async fn call(
     shared: &Executor,
     ctx: &CallContext,
@@ -61,8 +63,8 @@ pub(super) async fn call(
     response
 }
 
-/// Returns whether the instance has no object after this response, and therefore holds no
-/// attachments.
+/// Returns whether `response` proves that the instance has no object. If so, the instance holds no
+/// ports or other attachments of the object that it replaces.
 fn leaves_no_object(operation: ProviderOperation<'_>, response: &ProviderResponse) -> bool {
     match (operation, response) {
         (
@@ -107,9 +109,9 @@ impl Handover<'_> {
         }
     }
 
-    /// Releases the attachments of a replacement whose create is interrupted by a rollback, so that
-    /// the old object can take them back. Heat does the same. Failures are ignored, because
-    /// deleting the replacement also releases the attachments.
+    /// Detaches the resources that a new object took from the object that it replaces, so that the
+    /// old object can reattach them. Called when a rollback interrupts the create, as in Heat.
+    /// Failures are ignored, because deleting the new object also detaches them.
     async fn release_to_predecessor(&self, own: Prior<'_>) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
@@ -121,8 +123,8 @@ impl Handover<'_> {
         }
     }
 
-    /// Restores the old instance that a rollback would return to. If this fails, drift repair
-    /// restores it later.
+    /// Gives the replaced object its attachments back, so that a rollback can return to that
+    /// object. A failure is only reported, because drift repair restores the attachments later.
     async fn restore(&self) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
@@ -210,8 +212,9 @@ impl Handover<'_> {
     }
 }
 
-/// Returns the older, idle instances of the same resource and type. The last one is the instance
-/// that a rollback would return to. Returns `None` if a newer instance has already taken over.
+/// Returns the instances that `instance` replaces: older instances of the same resource and type,
+/// with an existing object and no running action. A rollback would restore the last entry. Returns
+/// `None` if `instance` has itself been replaced.
 fn predecessors(
     state: &StateMachine,
     instance: InstanceId,

@@ -20,7 +20,8 @@ use super::request::ProviderRequest;
 /// change.
 const DIGEST_DOMAIN: &str = "anneal 2026-12 scope of a physical id";
 
-/// Computes the id scopes to report for one provider call.
+/// Determines the scope of the physical id that a provider call reports. A scope is the context
+/// within which an id is unique: equal ids in different scopes name different objects.
 #[derive(Clone)]
 pub(super) struct Scopes {
     replica: Replica,
@@ -28,12 +29,13 @@ pub(super) struct Scopes {
     type_name: Text,
     instance: InstanceId,
     owner: ScopeOwner,
-    /// The scope in which the instance's physical id is unique. If the scope is unknown, this value
-    /// is unscoped, and reporting it leaves the stored scope unchanged.
+    /// The context within which this instance's physical id is unique. Holds the unscoped default
+    /// if that context is unknown. Reporting the default does not overwrite a stored scope.
     own: ReportedScope,
 }
 
-/// The names that a scope may depend on.
+/// Identifies an instance to its provider, which may need the stack or resource name to determine
+/// where the instance's physical id is unique.
 #[derive(Clone)]
 struct ScopeOwner {
     stack: Text,
@@ -42,9 +44,11 @@ struct ScopeOwner {
 }
 
 impl Scopes {
-    /// Computes the scope before the provider is called. This is only possible for a create: an
-    /// update may turn out to need a replacement, so its properties may not describe the existing
-    /// object.
+    /// Determines, before the provider call, the scope within which the object's physical id will
+    /// be unique.
+    ///
+    /// This is only possible for a create or an import. An update's new properties may require a
+    /// replacement, and would then not describe the existing object.
     pub(super) fn before_call(replica: &Replica, request: &ProviderRequest) -> Self {
         let assignment = &request.snapshot.assignment;
         let mut scopes = Self {
@@ -99,12 +103,13 @@ impl Scopes {
         self.own = self.compute(&self.owner, instance);
     }
 
-    /// Returns whether the provider treats two equal ids in this scope as a conflict.
+    /// Returns whether each physical id in this scope may belong to only one instance.
     pub(super) fn is_exclusive(&self) -> bool {
         self.own.scope.is_scoped() && !self.own.shared
     }
 
-    /// Returns the scope to report along with `result`.
+    /// Returns the scope within which the physical id in `result` is unique. If another instance
+    /// has the same id but no stored scope, includes that instance's scope too.
     pub(super) fn for_report(&self, result: &ActionResult) -> ReportedScope {
         let physical_id = match result {
             ActionResult::Conflict { physical_id, .. } => physical_id.as_ref(),
@@ -131,9 +136,11 @@ impl Scopes {
         })
     }
 
-    /// Finds an instance that holds `physical_id` but was stored without a scope, and computes its
-    /// scope from its stored properties. If that is not possible, the instance stays unscoped and
-    /// continues to conflict with every equal id.
+    /// Finds another instance that has `physical_id` but no recorded scope, meaning the context in
+    /// which its id is unique. Computes the missing scope from that instance's stored properties.
+    ///
+    /// Returns `None` if the scope cannot be computed. The other instance then keeps conflicting
+    /// with every equal id.
     fn unscoped_holder(&self, physical_id: &str) -> Option<(InstanceId, IdScope)> {
         if !self.own.scope.is_scoped() {
             return None;
@@ -210,7 +217,8 @@ pub(super) fn spare_shared_object(
     }))
 }
 
-/// Returns the properties of a create or import, or of the lost create that is being probed.
+/// Returns the properties with which `operation` creates, imports or adopts an object. For a probe
+/// after an interrupted create, returns the properties of that create.
 pub(super) fn created_with(operation: ProviderOperation<'_>) -> Option<&Values> {
     match operation {
         ProviderOperation::Apply(ApplyRequest::Create { properties, .. }) => Some(properties),
@@ -238,7 +246,8 @@ fn reported_object(response: &ProviderResponse) -> Option<&ObjectState> {
     }
 }
 
-/// Hashes a scope component. The result is never zero, because zero matches every scope.
+/// Hashes one part of the scope within which a physical id is unique. Never returns zero, which is
+/// reserved as a wildcard.
 fn digest(text: &str) -> u64 {
     let hash = blake3::derive_key(DIGEST_DOMAIN, text.as_bytes());
     let (first, _) = hash.split_first_chunk().expect("a hash has 32 bytes");

@@ -13,12 +13,13 @@ use super::call::ProviderResponse;
 use super::outcome::{self, ActionInputs};
 use super::preflight::ActionSnapshot;
 
-/// Placeholder stored as an object's properties from its import until its first successful update.
-/// Every release reads this JSON value as "properties unknown".
+/// The value stored in place of an imported object's properties until its first successful update.
+/// All releases interpret JSON `null` as "properties unknown".
 pub(super) const NO_PROPERTIES: &[u8] = b"null";
 
-/// Returns the result of a successful import. The properties are stored as [`NO_PROPERTIES`], which
-/// protects the object from replacement. Types without an external object do not need this.
+/// Builds the result of a successful import. The stored properties are set to [`NO_PROPERTIES`],
+/// which marks the object as newly imported, so that its first update cannot replace it. Types
+/// without an external object need no such protection.
 pub(super) fn result(
     schema: &TypeSchema,
     snapshot: &ActionSnapshot,

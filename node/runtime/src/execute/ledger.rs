@@ -27,7 +27,7 @@ pub(crate) struct InstanceAssignment {
     pub(crate) is_inline: bool,
 }
 
-/// The actions to start and to stop after a comparison.
+/// The actions that an engine must start and stop to match its current assignments.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub(crate) struct LedgerDiff {
     /// Actions to start, grouped by chunk and in execution order.
@@ -87,8 +87,9 @@ impl Ledger {
         diff
     }
 
-    /// Updates the ledger from the complete list of assignments. Started actions that are missing
-    /// from the list are stopped.
+    /// Compares the started actions with `assigned`, the complete list of the engine's assignments.
+    /// Returns the new actions to start, and the actions to stop because they are no longer
+    /// assigned.
     pub(crate) fn compare_all(
         &mut self,
         me: EngineRef,

@@ -32,7 +32,8 @@ impl Record {
 /// Records that `data_dir` belongs to this cluster, and removes the records of deleted directories.
 pub(crate) fn register(host_dir: &Path, cluster_id: &str, data_dir: &Path) {
     for (path, _) in records(host_dir).filter(|(_, record)| !record.is_live()) {
-        // A stale record is harmless, and the next start tries again.
+        // Ignore a failed removal. A record of a deleted directory is harmless, and the removal is
+        // retried when a member next starts.
         let _ = fs::remove_file(path);
     }
     if let Err(error) = write(host_dir, cluster_id, data_dir) {

@@ -81,11 +81,14 @@ pub(crate) fn from_apply(
 /// The state that a probe compares the object against, along with the secrets to redact.
 #[derive(Clone, Debug)]
 pub(crate) enum ProbeTarget {
-    /// No action was lost, so the object is compared with its last applied state.
+    /// The probe does not follow an interrupted action, so compare the object with its last applied
+    /// state.
     LastApplied(Secrets),
-    /// The state that a lost action was meant to produce.
+    /// Compare the object with the inputs of the interrupted action, to find out whether that
+    /// action took effect.
     LostAction(ActionInputs),
-    /// An action was lost, but its intended state can no longer be reconstructed.
+    /// An action was interrupted and its inputs cannot be reconstructed, so the probe has no
+    /// expected state to compare with.
     Unknown(Secrets),
 }
 
@@ -106,8 +109,8 @@ pub(crate) fn from_probe(
         Ok(Observed::Present(found)) if found.as_aimed && known => ActionResult::Probed(
             ProbeResult::MatchesTarget(reported_object(schema, found.made, used, &secrets)),
         ),
-        // The inputs behind the object's current state are unknown, so no fingerprint is reported.
-        // The next update records one.
+        // The object exists, but which inputs produced its state is unknown. Report no inputs, so
+        // that the instance has no fingerprint until its next update.
         Ok(Observed::Present(found)) => ActionResult::Probed(ProbeResult::Differs(
             reported_object(schema, found.made, None, &secrets),
         )),
@@ -127,8 +130,8 @@ fn must_delete_first(schema: &TypeSchema, used: &ActionInputs) -> bool {
     schema.deletes_before_create(&properties)
 }
 
-/// Converts the result of a repeated import into a probe result. When the outcome of an import is
-/// unknown, the probe simply repeats it. A permanent failure is reported as an absent object.
+/// Converts an import's result to a probe result. An import with an unknown outcome is probed by
+/// running the import again. If that fails permanently, the object is reported as absent.
 pub(crate) fn import_as_probe(ended: ActionResult) -> ActionResult {
     match ended {
         ActionResult::Done(done) => ActionResult::Probed(ProbeResult::Differs(done)),
@@ -230,7 +233,8 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
         .map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
     let is_pending = failure.is_pending();
     let (before_effect, left) = match failure.verdict {
-        // Only `Failed` can carry a retry delay, so use it even though the outcome is unknown.
+        // An unknown outcome is normally reported as `Indeterminate`, which cannot carry the
+        // provider's retry delay. Report `Failed` instead, with `before_effect` set to `false`.
         FailureEffect::Unknown if retry_after_ms.is_some() => (false, None),
         FailureEffect::Unknown | FailureEffect::CannotTell => {
             return indeterminate(failure.message, None);
@@ -294,7 +298,8 @@ fn reported_values(schema: &TypeSchema, object: &ObjectState, secrets: &Secrets)
         .chain(object.secret_attributes.iter().map(String::as_str))
         .collect();
     let reference = object.reference_id.as_ref().unwrap_or(&object.physical_id);
-    // The reference id can itself be secret. For example, the id of a random string is its value.
+    // The id that `get_resource` returns is secret if it equals a secret attribute. For example,
+    // the id of a random string resource is the string itself.
     let reference_secret = object.attributes.iter().any(|(name, found)| {
         secret.contains(name.as_str()) && found.as_str() == Some(reference.as_str())
     });
@@ -404,7 +409,7 @@ mod tests {
             panic!("expected a present object that differs");
         };
         assert!(done.values.iter().any(|value| value.sensitive));
-        // If no action was lost, the expected state is known.
+        // Without an interrupted action, the probe compares the object with its last applied state.
         let found = from_probe(&schema(), ProbeTarget::LastApplied(secrets()), present());
         let ActionResult::Probed(ProbeResult::MatchesTarget(done)) = found else {
             panic!("expected a matching object");

@@ -12,7 +12,8 @@ use super::executor::Executor;
 /// The arguments are the stack's namespace and name. The function blocks.
 pub type PrepareHost = Arc<dyn Fn(&str, &str) -> io::Result<()> + Send + Sync>;
 
-/// Calls [`PrepareHost`] if the assignment's resource is placed on a host.
+/// If the resource must run on a specific host, calls [`PrepareHost`] to bring its stack's files on
+/// this host up to date.
 pub(super) async fn prepare_host(shared: &Executor, assignment: &AssignmentView) -> io::Result<()> {
     let stack = shared.replica.read(|state| {
         let policy = state.resource(assignment.resource)?.policy?;

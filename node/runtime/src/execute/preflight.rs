@@ -18,14 +18,16 @@ use anneal_statemachine::view::{AssignmentView, Dependencies};
 
 use super::ledger::AssignedAction;
 
-/// Maximum time that an update may wait for the earlier steps of its chunk before it must be
-/// assigned again. The wait counts against the update's timeout. Also, the results of the earlier
-/// steps may not have been checked against the newest revision yet.
+/// Maximum time that an update may be queued behind earlier steps of its chunk. After that, the
+/// update must be assigned again, for two reasons. The wait uses up the update's timeout, and the
+/// earlier results may not have been checked against the stack's newest revision yet.
 const MAX_FOLLOWER_WAIT: Duration = Duration::from_secs(1);
-/// An update may spend at most `1 / FOLLOWER_WAIT_DIVISOR` of its timeout waiting in a chunk.
+/// An update that is queued behind earlier steps of its chunk may wait for at most `timeout /
+/// FOLLOWER_WAIT_DIVISOR` before it must be assigned again.
 const FOLLOWER_WAIT_DIVISOR: u32 = 50;
 
-/// Returns whether an update has waited so long in its chunk that it must be assigned again.
+/// Returns whether an update has been queued for too long behind earlier steps of its chunk. Its
+/// timeout runs from the time of assignment, so such an update must be assigned again.
 pub(crate) fn has_waited_too_long(assignment: &AssignmentView, waited: Duration) -> bool {
     let timeout =
         Duration::from_millis(assignment.not_after_ms.saturating_sub(assignment.since_ms));
@@ -100,22 +102,24 @@ pub(crate) struct ActionSnapshot {
     pub(crate) is_approved: bool,
     /// Capabilities of the resource type.
     pub(crate) traits: TypeTraits,
-    /// Whether the instance was left behind by a failed or lost create.
+    /// Whether the instance's create failed or was interrupted, so that its object may be
+    /// incomplete.
     pub(crate) tainted: bool,
-    /// The state of the chunk's preceding steps. Set only if this instance's create was lost before
-    /// its inputs were recorded.
+    /// The state of the dependencies, which tells a probe whether an interrupted create can have
+    /// started. Set only if that create was part of a chunk, and its inputs were not recorded.
     pub(crate) lost_predecessors: Option<LostPredecessors>,
     /// The instance that provides each referenced value, or `None` if the referenced resource has
     /// no instance.
     pub(crate) sources: BTreeMap<Reference, Option<InstanceId>>,
-    /// Whether this is a probe for a call that was started on this engine's host. If so, the host
-    /// can determine the call's outcome.
+    /// Whether this action probes an interrupted call that was started on this engine's host. Such
+    /// a call can outlive its engine, and only that host can determine the outcome.
     pub(crate) probes_local_call: bool,
 }
 
 impl ActionSnapshot {
-    /// Returns whether the action may run with `inputs`. Only an update that was assigned before its
-    /// dependencies had settled can fail this check.
+    /// Returns whether the action should still run, now that its referenced values (`inputs`) are
+    /// known. Only an update that was assigned before its dependencies finished can fail this
+    /// check: its inputs may differ from the expected values, or may turn out to be unchanged.
     pub(crate) fn accepts_inputs(&self, references: &[Reference], inputs: &[Input]) -> bool {
         if !self.assignment.is_update_follower() {
             return true;
@@ -137,21 +141,25 @@ impl ActionSnapshot {
 /// The signals that an instance is waiting for.
 #[derive(Clone, Debug)]
 pub(crate) struct AwaitedSignals {
-    /// The `Anneal::Wait` instances that consume signals from the same stack inbox.
+    /// The `Anneal::Wait` instances that compete for signals sent to the stack as a whole. Each
+    /// such signal must reach only one instance.
     pub(crate) inbox_readers: Vec<InstanceId>,
     /// The instances whose signals are passed to the provider.
     pub(crate) sources: Box<[InstanceId]>,
     pub(crate) timed_out: bool,
-    /// Whether a delete started the wait.
+    /// Whether the action that waits for the signals is a delete.
     pub(crate) is_delete: bool,
 }
 
-/// The state of the steps that preceded a lost create in its chunk.
+/// Evidence about a create whose result was lost while its chunk was running. A chunk runs its
+/// actions in dependency order, so the state of the dependencies shows whether the create can have
+/// started.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LostPredecessors {
-    /// A preceding step was never created, so the lost create cannot have been called.
+    /// The interrupted create cannot have started, for example because a dependency was never
+    /// created.
     NeverCreated,
-    /// The preceding instances, all of which now exist.
+    /// All dependencies exist, so the create may have started. Holds their instance ids.
     Present(Box<[InstanceId]>),
 }
 
@@ -206,8 +214,9 @@ pub(crate) fn check_and_snapshot(
     }
     let current = resource.current.filter(|current| current.id == instance);
     let source = |reference: &Reference| {
-        // During an update, the instance depends on both the old and the new instance of a
-        // dependency. Use the current instance.
+        // Resolve each reference by resource name, to the current instance. The stored dependencies
+        // are ambiguous during an update, because they include both the old and the new instance of
+        // a replaced resource.
         let named = machine.resource_named(assignment.stack, &reference.resource);
         let named = named.and_then(|named| machine.resource(named));
         (
@@ -246,7 +255,8 @@ pub(crate) fn check_and_snapshot(
         tainted: row.tainted,
         lost_predecessors: predecessors_of_lost_create(machine, row),
         sources: references.iter().map(source).collect(),
-        // Such a probe is only assigned to engines on the host that started the call.
+        // If the interrupted call recorded a host, its probe is assigned only to engines on that
+        // host, so no host comparison is needed here.
         probes_local_call: assignment.action == Action::Probe
             && row
                 .effect
@@ -256,10 +266,11 @@ pub(crate) fn check_and_snapshot(
     })
 }
 
-/// If the instance's create was lost within a chunk, returns the state of the preceding steps.
+/// Returns the state of the instance's dependencies, if its create was assigned in the same chunk
+/// as theirs and its result was lost.
 ///
-/// Such a create is recognized by its missing target fingerprint. The fingerprint is recorded
-/// either at assignment or once all dependencies have been observed.
+/// Such a create has no `target_fingerprint`. That digest of its inputs can be recorded only at
+/// assignment, or later once all dependencies have been observed.
 fn predecessors_of_lost_create(
     machine: &StateMachine,
     row: &InstanceRow,
@@ -271,10 +282,12 @@ fn predecessors_of_lost_create(
     let required = row.requires.iter();
     let required = required.filter_map(|id| Some(machine.instance(*id)?.row));
     let required: Vec<&InstanceRow> = required.collect();
-    // An absent dependency proves that the lost create never started, unless its type is inline
-    // (has no external object). An inline instance whose result was lost counts as absent
-    // immediately, even though later steps may already have used its value. Recreating it may yield
-    // a different value.
+    // A create starts only after its dependencies exist, so an absent dependency proves that the
+    // interrupted create never started.
+    //
+    // This does not hold for inline types, which have no external object. Such an instance counts
+    // as absent as soon as its result is lost, although later steps may have used its value.
+    // Recreating the instance may yield a different value.
     let never_created = |it: &&InstanceRow| {
         it.observed == ObservedState::Absent && !it.seen_present && !it.traits.derived_id
     };

@@ -8,7 +8,8 @@ use bytes::Bytes;
 
 use super::preflight::ActionSnapshot;
 
-/// The properties, attributes and private data last stored for an instance.
+/// An instance's stored state, which is passed to the provider: its last applied properties, its
+/// attributes and the provider's private data.
 #[derive(Default)]
 pub(super) struct PriorState {
     pub(super) properties: Option<Properties>,
@@ -23,16 +24,16 @@ impl PriorState {
         let instance = snapshot.assignment.instance;
         match snapshot.assignment.action {
             Action::Create => Ok(Self::default()),
-            // Deleting an inline type only removes its record, so the provider needs only the
-            // private data.
+            // The type has no external object, so the delete only removes Anneal's record. Load
+            // only the provider's private data, and skip the properties and attributes.
             Action::Delete if snapshot.traits.derived_id && !snapshot.continues_delete() => {
                 Ok(Self {
                     private: rows.private(instance)?.unwrap_or_default(),
                     ..Self::default()
                 })
             }
-            // Skip the range scan for attributes if the instance has none. A scan costs as much as
-            // several point reads, and seals the write buffer.
+            // Skip the storage range scan if the instance has no attributes. A scan costs as much
+            // as several point reads, and also freezes the current write buffer.
             _ if !snapshot.has_attributes => Self::with_attributes(rows, instance, Vec::new()),
             Action::Delete | Action::Update | Action::Probe => Self::load(rows, instance),
         }

@@ -14,10 +14,11 @@ use super::request::ProviderRequest;
 use super::takeover::TaggedObjects;
 use crate::lease::Engine;
 
-/// Keeps the engine's count of waiting calls in sync with the state of one call.
+/// Tracks whether one provider call is idle, and updates the engine's count of idle calls. Idle
+/// calls do not count against the engine's capacity.
 pub(super) struct WaitTracker {
     engine: Arc<Engine>,
-    /// Whether the call is waiting, or `None` once the call has ended.
+    /// Whether the provider has reported the call as idle, or `None` once the call has ended.
     is_waiting: Mutex<Option<bool>>,
 }
 
@@ -82,7 +83,8 @@ impl CallProgress {
         lock(&self.reported_id).take()
     }
 
-    /// Returns the call's remarks with the request's secrets redacted.
+    /// Returns the notes for the user that the provider reported during the call, joined by
+    /// semicolons and with secrets redacted.
     pub(super) fn remarks(&self, request: &ProviderRequest) -> Option<Text> {
         let remarks = lock(&self.remarks).join("; ");
         (!remarks.is_empty()).then(|| request.redact(remarks).into())

@@ -63,7 +63,8 @@ pub struct ProviderEnv {
     pub prepare_host: super::PrepareHost,
 }
 
-/// The reason for replacing an object whose provider now targets another location.
+/// The reason shown when an object is replaced because its provider configuration now points to a
+/// different location.
 const LOCATION_CHANGED: &str = "the location in its provider configuration";
 
 /// Maximum size of the evaluated properties. Large enough for a scalar of the default maximum size,
@@ -79,14 +80,16 @@ pub(crate) struct ProviderRequest {
     definition: Arc<DefinitionRow>,
     properties: Properties,
     used: Option<ActionInputs>,
-    /// Secrets to redact from a probe's response when the probe is sent without properties. The
-    /// properties are omitted if they may differ from those of the lost action.
+    /// Secrets to redact from the response to a probe that has no evaluated properties. Such a
+    /// probe occurs when the interrupted action's inputs cannot be reconstructed.
     secrets: Secrets,
-    /// Set for a probe when the lost action's inputs are unknown. Holds the properties that cannot
-    /// have changed, and the names of the others.
+    /// Fallback for a probe that cannot reconstruct the inputs of the interrupted action. Holds the
+    /// properties without references, which cannot have changed, and the names of the other
+    /// properties.
     partial_properties: Option<(Properties, Vec<String>)>,
     config: ResolvedConfig,
-    /// Set if `config` is empty until [`Self::configure`] has run.
+    /// Set if the provider configuration reads other resources or data sources. In that case,
+    /// `config` stays empty until [`Self::configure`] has evaluated the configuration.
     computed: Option<ComputedConfig>,
     /// The id of the existing object that this resource references but does not manage.
     external_id: Option<String>,
@@ -169,8 +172,9 @@ impl ProviderRequest {
             Action::Probe => request.prepare_probe(rows, progress)?,
         };
         if moved_from.is_some() {
-            // The provider configuration now targets another location, but the probe reads the old
-            // location. An object found there cannot be the result of the lost update.
+            // The interrupted update targeted a new provider location, but this probe reads the old
+            // location. Discard the update's inputs, so that the old object is not mistaken for the
+            // update's result.
             request.discard_target();
         }
         let ended = match ended {
@@ -213,8 +217,8 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns the previously applied definition if its provider configuration points to a
-    /// different location than the new definition.
+    /// Detects an update whose new provider configuration points to a different location. Returns
+    /// the previously applied definition in that case, and `None` otherwise.
     fn moved_from(&self, rows: &Rows<'_>) -> std::io::Result<Option<DefinitionRow>> {
         let assignment = &self.snapshot.assignment;
         let updates = assignment.lost_action.unwrap_or(assignment.action) == Action::Update;
@@ -231,8 +235,8 @@ impl ProviderRequest {
         }))
     }
 
-    /// Forgets the state that the lost action was meant to produce, so that the probe cannot
-    /// conclude that the action succeeded.
+    /// Discards the inputs of the interrupted action. The probe then has no expected state to
+    /// match, and cannot conclude that the action succeeded.
     fn discard_target(&mut self) {
         if let Some(used) = self.used.take() {
             self.secrets = used.secrets;
@@ -240,9 +244,11 @@ impl ProviderRequest {
         self.partial_properties = None;
     }
 
-    /// Prepares a probe. Tries to reconstruct the inputs of the lost action, and verifies them
-    /// against the recorded fingerprint. If they match, the probe knows which state the action was
-    /// meant to produce.
+    /// Prepares the probe that follows an interrupted action.
+    ///
+    /// Evaluates the action's inputs again, and compares their fingerprint with the recorded
+    /// fingerprint. If they match, the probe can check the object against the state that the action
+    /// was meant to produce.
     fn prepare_probe(
         &mut self,
         rows: &Rows<'_>,
@@ -269,8 +275,9 @@ impl ProviderRequest {
             self.snapshot.assignment.target_fingerprint,
             &self.snapshot.lost_predecessors,
         ) {
-            // No fingerprint was recorded. The lost create's inputs are still known if every
-            // reference resolves to an instance that the create depended on.
+            // The interrupted create recorded no fingerprint of its inputs. The inputs evaluated
+            // now are still the same, provided that every reference resolves to an instance that
+            // the create depended on.
             (None, Some(LostPredecessors::Present(required))) => {
                 let mut sources = self.snapshot.sources.values();
                 sources.all(|source| {
@@ -290,8 +297,9 @@ impl ProviderRequest {
         Ok(None)
     }
 
-    /// Returns the properties that contain no references, and the names of the remaining
-    /// properties. Properties without references cannot have changed since the lost action.
+    /// Evaluates the properties that reference no other resource, and returns them with the names
+    /// of the skipped properties. A probe can rely on these values, because they cannot have
+    /// changed since the interrupted action.
     fn partial_properties(&self) -> Option<(Properties, Vec<String>)> {
         let stack = self.snapshot.assignment.stack.to_string();
         let no_values =
@@ -389,23 +397,24 @@ impl ProviderRequest {
         }
     }
 
-    /// If the action continues a delete that is waiting for signals, returns the request to send
-    /// instead of [`Self::operation`].
+    /// Returns the request that resumes a delete which started earlier and is waiting for signals.
+    /// If present, this request is sent instead of [`Self::operation`].
     pub(super) fn continued_delete(&self) -> Option<ContinueDeleteRequest<'_>> {
         let request =
             ContinueDeleteRequest::new(&self.definition.type_name, self.prior(), &self.signals);
         self.snapshot.continues_delete().then_some(request)
     }
 
-    /// Returns the object to import. Also applies to a probe for an import whose outcome is
-    /// unknown.
+    /// Returns the existing object to import in place of a create. Also returned for the probe
+    /// after an interrupted import, because that probe repeats the import.
     fn import(&self) -> Option<&ExistingObject> {
         let assignment = &self.snapshot.assignment;
         let creates = assignment.lost_action.unwrap_or(assignment.action) == Action::Create;
         let object = self.snapshot.import.as_ref();
         object.filter(|object| {
-            // Probe an adoption like any other create. Whether the lost cluster's object was
-            // adopted or a new one was created, it carries this instance's ownership tag.
+            // The probe after an interrupted adoption of a previous cluster's object needs no
+            // import. Whether that action adopted an object or created a new object, the object has
+            // this instance's ownership tag, so an ordinary probe finds it.
             let is_probe = assignment.action == Action::Probe && object.is_leftover();
             creates && self.used.is_some() && !is_probe
         })

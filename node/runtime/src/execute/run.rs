@@ -48,8 +48,8 @@ pub(super) async fn run(shared: Arc<Executor>) {
         };
         let now = *incarnation.borrow_and_update();
         if now != me {
-            // Assignments do not carry over to a new incarnation. Running calls end with the old
-            // lease.
+            // The engine's registration has changed, which invalidates its assignments. Running
+            // calls need no cancellation here, because they end with the old lease.
             ledger.clear();
             queued.clear();
         }
@@ -63,7 +63,9 @@ pub(super) async fn run(shared: Arc<Executor>) {
     }
 }
 
-/// Compares the ledger with the changed instances, or with all assignments if `changed` is `None`.
+/// Determines which actions to start and stop, by comparing this engine's assignments with
+/// `ledger`, its record of started actions. Checks only the instances in `changed`, or all
+/// assignments if `changed` is `None`.
 fn diff_ledger(
     shared: &Executor,
     ledger: &mut Ledger,
@@ -102,7 +104,8 @@ fn apply_diff(
     }
 }
 
-/// Runs one slice of the queued inline actions.
+/// Starts queued inline actions, round-robin across stacks, until about `ACTIONS_PER_SLICE` have
+/// been started.
 fn run_inline_slice(shared: &Arc<Executor>, queued: &mut FairQueue<StackId, Vec<AssignedAction>>) {
     let mut started = 0;
     while started < ACTIONS_PER_SLICE

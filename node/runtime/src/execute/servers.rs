@@ -21,10 +21,12 @@ use super::executor::Executor;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
-/// Maximum time to read a server. A server that cannot be read in time is assumed to exist.
+/// Timeout for checking whether a software deployment's target server still exists. After a
+/// timeout, the server is assumed to exist.
 const READ_TIMEOUT: Duration = Duration::from_secs(20);
 
-/// The instance that manages or references a server.
+/// The target server of a software deployment, with the details needed to read the server through
+/// its provider.
 struct Server {
     instance: InstanceId,
     origin: InstanceId,
@@ -64,8 +66,9 @@ pub(super) async fn continue_delete(
     })
 }
 
-/// Returns whether no agent can fetch deployments for the server `id`, because no stack in the
-/// namespace has that server, or its provider reports that the server is gone.
+/// Returns whether the server `id` is gone, so that its deployment agent will never respond. A
+/// server counts as gone if no stack in the namespace has that server, or if its provider reports
+/// it absent.
 async fn is_missing(shared: &Executor, ctx: &CallContext, namespace: &str, id: &str) -> bool {
     let Some(server) = shared.replica.read(|machine| find(machine, namespace, id)) else {
         return true;
@@ -91,8 +94,8 @@ fn find(machine: &StateMachine, namespace: &str, id: &str) -> Option<Server> {
     })
 }
 
-/// Reads the server with the provider configuration of its own stack. Returns `None` if the read
-/// fails.
+/// Reads the server through its provider. Uses the provider configuration of the stack that owns
+/// the server, which may differ from the deployment's stack. Returns `None` if the read fails.
 async fn read(shared: &Executor, ctx: &CallContext, server: &Server, id: &str) -> Option<Observed> {
     let registry = &shared.env.registry;
     let (definition, stored, config) = {

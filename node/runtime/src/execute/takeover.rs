@@ -23,7 +23,8 @@ use super::local_clusters::data_dir_of;
 use super::outcome;
 use super::request::ProviderRequest;
 
-/// Returns the provider operation to perform, or the result to report instead.
+/// Checks that a create or import would not take an object that another live resource owns. Returns
+/// the operation to perform, or `Err` with the result to report instead.
 pub(super) async fn check<'o>(
     shared: &Executor,
     request: &'o ProviderRequest,
@@ -58,8 +59,9 @@ async fn check_create<'o>(
         return Ok(operation);
     };
     let type_name = &*prepared.snapshot.assignment.type_name;
-    // Fall back to a plain create if the search finds no object or one that is still owned. A
-    // search by content can match the object of a live resource with identical properties.
+    // Adoption searches for an object that a previous cluster left behind. Create a new object
+    // instead if none is found, or if a live resource owns the match. The latter can happen because
+    // a search by content also matches the object of a resource with identical properties.
     if let ProviderOperation::Adopt(lookup, _) = operation
         && scopes.is_exclusive()
         && let Ok(found) = prepared.provider.left_by_another_cluster(ctx, lookup).await
@@ -79,7 +81,8 @@ async fn check_create<'o>(
         properties,
         importing,
     };
-    // Ignore failures: the create will hit the same problem and report a more specific error.
+    // Ask the provider whether the object already exists. If that lookup fails, proceed: the create
+    // will hit the same problem and report a more specific error.
     let Ok(Some(occupant)) = prepared.provider.occupant(ctx, request).await else {
         return Ok(operation);
     };
@@ -115,9 +118,9 @@ fn ownership_conflict(
                 "{id} belongs to {name}, and was left unchanged. Remove it from that stack \
                  first (`deletion_policy: retain` keeps the object), or choose another name"
             ),
-            // Within a stack, the owner may be about to release the object. Waiting for the owner's
-            // deletion would destroy the object that should be adopted, so the create is retried
-            // instead.
+            // Wait for the owner's deletion only if the owner is in another stack. An owner in the
+            // same stack may be about to release the object, whereas its deletion would destroy the
+            // object. In that case, retry the create instead.
             !same_stack,
         ),
         None => {
@@ -164,8 +167,9 @@ fn live_owner(
     let same_stack = resource.stack == own.stack;
     let desired = resource.desired.and_then(|desired| desired.definition);
     if same_stack && desired != Some(owner.row.definition) {
-        // The owner is in the same stack and its definition is changing too, so treat the object as
-        // released. This lets a single change move a file path from one resource to another.
+        // The owning resource is in the same stack and is being changed too, so assume that it
+        // gives up the object. This lets a single change move a file path from one resource to
+        // another.
         return None;
     }
     let stack = machine.stack(resource.stack)?.row;
@@ -176,7 +180,8 @@ fn live_owner(
     Some(LiveOwner { name, same_stack })
 }
 
-/// Looks up the owners of the tagged objects that a provider finds during a call.
+/// Resolves ownership tags to resources, so that a provider can check whether a delete may also
+/// destroy other objects that Anneal manages.
 pub(super) struct TaggedObjects {
     replica: Replica,
     cluster_id: Arc<str>,
@@ -190,9 +195,12 @@ impl TaggedObjects {
         }
     }
 
-    /// Returns whether the object with the ownership tag `tag` may be destroyed along with another
-    /// object. Its instance must belong to `stack`, and must not be stateful, protected or set to
-    /// be retained. An object that was already retained has no instance, so the result is `false`.
+    /// Returns whether deleting another object may also destroy the object with the ownership tag
+    /// `tag`.
+    ///
+    /// The tagged object must belong to `stack`, and must not be stateful, protected or set to be
+    /// retained. Returns `false` if the tag's instance no longer exists, as for an object that was
+    /// retained earlier.
     pub(super) fn is_disposable(&self, stack: StackId, tag: &str) -> bool {
         let Some((cluster, instance)) = parse_tag(tag) else {
             return false;

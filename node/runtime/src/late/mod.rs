@@ -25,24 +25,28 @@ use tonic::service::RoutesBuilder;
 use self::{provider::LateProvider, relay::Relay};
 use crate::engine::Part;
 
-/// The name of the stack's parameter for late inputs, and the key of their description in a
-/// provider configuration. Both values are strings that contain JSON.
+/// The key under which late inputs, the arguments evaluated at call time, are described. Used both
+/// as a stack parameter name and as a key in provider configurations. In both places, the value is
+/// a string that contains JSON.
 const LATE_KEY: &str = "$late";
 
 /// Interval between calls of [`LateEvaluator::sweep`].
 const SWEEP_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Evaluates late inputs on this member. All methods block.
+/// Evaluates late inputs on this member: Terraform arguments that are computed at call time instead
+/// of being stored. All methods block.
 pub trait LateEvaluator: Send + Sync {
     /// Returns the requested values, or an error message without secrets.
     fn evaluate(&self, request: &LateInputRequest) -> LateInputResponse;
-    /// Renews the values that are in use, and releases the others.
+    /// Renews the ephemeral resources that are still in use, and closes the others.
     fn sweep(&self);
-    /// Releases all values.
+    /// Closes all ephemeral resources and drops the cached values.
     fn close(&self);
 }
 
-/// Serves `evaluator` to other members, and makes the plugin calls of `providers` use late inputs.
+/// Adds a gRPC service through which other members can use `evaluator`. Also wraps the Terraform
+/// provider in `providers`, so that its calls receive the arguments that are evaluated at call
+/// time.
 pub fn mount(
     replica: &Replica,
     evaluator: Arc<dyn LateEvaluator>,

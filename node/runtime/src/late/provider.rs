@@ -1,4 +1,5 @@
-//! Adds late inputs to the calls of the provider for plugin types.
+//! Wraps the Terraform provider to supply late inputs: arguments that are evaluated for each call
+//! instead of being stored, such as write-only values and expiring credentials.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use serde_json::Value as Json;
 use super::LATE_KEY;
 use super::relay::{LateValues, Relay};
 
-/// The key inside `TERRAFORM_PROPERTY` that is present if the resource has late inputs.
+/// The key within `TERRAFORM_PROPERTY` that marks a resource as having arguments that are evaluated
+/// at call time, such as write-only arguments.
 const LATE_MEMBER: &str = "late";
 
 pub(super) struct LateProvider {
@@ -23,19 +25,22 @@ pub(super) struct LateProvider {
     pub(super) relay: Relay,
 }
 
-/// A call's context, with the late arguments of its provider.
+/// A `CallContext` whose provider configuration includes the arguments that are evaluated at call
+/// time, such as expiring credentials.
 struct Configured {
     ctx: CallContext,
     values: LateValues,
-    /// Set if evaluating the late arguments failed. The call then falls back on the credentials
-    /// that were stored with the plan.
+    /// The error from evaluating the provider's arguments at call time, if any. The call then uses
+    /// the credentials that were stored at plan time.
     fallback: Option<Failure>,
 }
 
-/// A resource's properties, with its late arguments.
+/// A resource's properties after adding the arguments that are evaluated at call time, such as
+/// write-only arguments.
 #[derive(Default)]
 struct Completed {
-    /// `None` if the resource has no late arguments.
+    /// The properties with `values` inserted, or `None` if the resource has no arguments that are
+    /// evaluated at call time.
     properties: Option<Values>,
     values: LateValues,
 }
@@ -76,8 +81,9 @@ impl LateProvider {
         })
     }
 
-    /// Runs `call` with the provider's late arguments. A call that fails without side effects is
-    /// repeated once if newer credentials are available.
+    /// Evaluates the provider arguments that are not stored, such as expiring credentials, and runs
+    /// `call` with them. If the call fails without side effects, renews the credentials, and
+    /// retries once if they have changed.
     async fn call<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         ctx: &CallContext,
@@ -92,8 +98,9 @@ impl LateProvider {
             Err(failure) => first.describe(redact(failure, arguments)),
         };
         if failure.verdict != FailureEffect::NothingDone || !ctx.may_act() {
-            // This call cannot be repeated. Renew the credentials for the next call in the
-            // background, so that reporting the failure is not delayed.
+            // Do not retry: the call may have had an effect, or may no longer run. Its credentials
+            // may have expired, so renew them for the next call. Renew in the background, so that
+            // the failure is reported without delay.
             let (relay, ctx) = (self.relay.clone(), ctx.clone());
             tokio::spawn(async move { Configured::new(&relay, &ctx, true).await.map(drop) });
             return Err(failure);
@@ -107,8 +114,9 @@ impl LateProvider {
         }
     }
 
-    /// Reads or probes an object. The provider plans with the write-only arguments in order to find
-    /// drift. If their values are unavailable, the object is compared without them.
+    /// Reads or probes an object. The provider detects drift by planning against the resource's
+    /// arguments, so write-only arguments are evaluated and added first. If they are unavailable,
+    /// the comparison runs without them.
     async fn observe(
         &self,
         ctx: &CallContext,
@@ -133,7 +141,8 @@ impl LateProvider {
 }
 
 impl Configured {
-    /// Returns `None` if the provider has no late arguments.
+    /// Evaluates the provider arguments that are not stored, and adds them to a copy of `ctx`. Set
+    /// `renew` to request new credentials. Returns `None` if the provider has no such arguments.
     async fn new(relay: &Relay, ctx: &CallContext, renew: bool) -> Result<Option<Self>, Failure> {
         let Some(description) = ctx.config[LATE_KEY].as_str() else {
             return Ok(None);
@@ -176,7 +185,8 @@ impl Configured {
     }
 }
 
-/// Returns whether the plan has stored a value for each late argument of a provider.
+/// Returns whether every provider argument that is evaluated at call time also has a value stored
+/// at plan time. If so, the call can use the stored values when evaluation fails.
 fn is_wholly_stored(description: &str) -> bool {
     let description: Json = serde_json::from_str(description).unwrap_or_default();
     description["required"]

@@ -1,4 +1,5 @@
-//! Sends requests for late inputs to the member that evaluates them.
+//! Routes requests for late inputs, the Terraform arguments that are evaluated at call time, to the
+//! member that planned the stack's revision, or else to the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -25,7 +26,8 @@ use super::{LATE_KEY, LateEvaluator};
 /// Timeout for an evaluation, which may have to start plugins and call remote APIs.
 const TIMEOUT: Duration = Duration::from_secs(5 * 60);
 
-/// The values that are added to a call, each with its JSON pointer, sorted by pointer.
+/// Arguments that were evaluated at call time, as `(JSON pointer, value)` pairs sorted by pointer.
+/// The pointer specifies where to insert the value.
 pub(super) type LateValues = Vec<(String, Json)>;
 
 #[derive(Clone)]
@@ -35,8 +37,9 @@ pub(super) struct Relay {
 }
 
 impl Relay {
-    /// Returns the stack of the call's instance. The stack is never taken from the provider
-    /// configuration, in which a template could name a stack of another namespace.
+    /// Looks up the stack that owns the call's instance. The stack must not be read from the
+    /// provider configuration: a template controls that value, and could name a stack in another
+    /// namespace.
     pub(super) fn stack_of(&self, ctx: &CallContext) -> Result<StackId, Failure> {
         let origin = ctx.instance_id.rsplit('-').next();
         let origin = origin.and_then(|id| id.parse().ok()).map(InstanceId);
@@ -44,7 +47,8 @@ impl Relay {
         stack.ok_or_else(|| transient("the resource's stack was not found".to_owned()))
     }
 
-    /// Evaluates `request` for a stack. A failure has no side effects.
+    /// Requests the arguments that are evaluated at call time from the member that planned `stack`,
+    /// falling back to the leader. A failure means that no object was changed.
     pub(super) async fn request(
         &self,
         stack: StackId,
@@ -57,8 +61,8 @@ impl Relay {
         for member in self.planning_member(stack).into_iter().chain(leader) {
             let response = tokio::time::timeout(TIMEOUT, self.send(member, request.clone())).await;
             result = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-            // Do not try the next member after a timeout. The first may still be evaluating, so a
-            // second set of ephemeral resources would be opened.
+            // Try the next member only after an error other than a timeout. A member that timed out
+            // may still be evaluating, and asking another would open the ephemeral resources twice.
             if (result.as_ref().err()).is_none_or(|it| it.code() == Code::DeadlineExceeded) {
                 break;
             }
@@ -131,8 +135,9 @@ fn find_stack(state: &StateMachine, ctx: &CallContext, origin: InstanceId) -> Op
     if let Some(instance) = state.instance(origin) {
         return Some(state.resource(instance.row.resource)?.stack);
     }
-    // The instance `origin` no longer exists, so the call may be for an orphaned object that it
-    // left behind. Search all stacks for an instance with that origin.
+    // The instance `origin` no longer exists. The call may be for an orphaned object of that
+    // instance, which another instance with the same `origin` now tracks. Search all stacks for
+    // that instance.
     let owns = |stack: &StackId| {
         let resource = state.resource_named(*stack, &ctx.resource);
         let resource = resource.and_then(|id| state.resource(id));

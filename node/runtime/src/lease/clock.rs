@@ -87,7 +87,8 @@ impl BootTimer {
             let mut expirations = [0_u8; 8];
             match rustix::io::read(self.0.get_ref(), &mut expirations) {
                 Ok(_) => break,
-                // The readiness came from an earlier setting of the timer. Keep waiting.
+                // Spurious wake-up: the descriptor was marked readable before the timer was
+                // re-armed. Keep waiting.
                 Err(rustix::io::Errno::AGAIN) => ready.clear_ready(),
                 Err(error) => return Err(error.into()),
             }

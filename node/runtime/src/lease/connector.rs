@@ -36,7 +36,8 @@ use super::quorum::QuorumClock;
 use super::table::LeaderStatus;
 use crate::host::Host;
 
-/// Receiver for this member's hub, which is present only while the member is the leader.
+/// Watches the `EngineHub`, which serves the engines' streams to the leader. The value is `None`
+/// unless this member is the leader.
 pub type CurrentHub = watch::Receiver<Option<Arc<EngineHub>>>;
 
 /// The [`LeaderConnector`] implementation backed by the local replica and the network.
@@ -264,7 +265,8 @@ pub async fn register(
 ) -> Result<EngineRef, Status> {
     declare(replica, request.types).await?;
     if request.member_id == 0 {
-        // A request that only declares types registers no engine.
+        // Member id 0 means that the request only declares worker types. Register no engine, and
+        // return the applied log index in place of an incarnation.
         return Ok(EngineRef {
             member: 0,
             incarnation: *replica.applied().borrow(),

@@ -46,7 +46,7 @@ pub struct Engine {
     outbox_changed: Notify,
     running: AtomicU32,
     waiting: AtomicU32,
-    /// Notified when the number of waiting calls may have changed.
+    /// Notified when the number of idle provider calls may have changed.
     waiting_changed: Notify,
     idle: Notify,
 }
@@ -103,15 +103,16 @@ impl Engine {
         }
     }
 
-    /// Switches to a new incarnation. The engine may act once that incarnation is granted a lease.
+    /// Records the engine's new registration. The engine may run actions only after the leader
+    /// grants a lease to this registration.
     pub fn set_incarnation(&self, engine: EngineRef) {
         self.incarnation.send_replace(Some(engine));
     }
 
     /// Gives up the lease and the registration, which aborts all running calls.
     pub fn surrender(&self) {
-        // Do not count the loss twice: if the lease has already expired, `on_lease_expired` has
-        // counted it.
+        // Update the lost-lease metric only if the lease is still valid. `on_lease_expired` has
+        // already counted an expired lease.
         if self.holds_lease() && !*self.draining.borrow() {
             METRICS.record_lost_lease();
         }
@@ -169,13 +170,15 @@ impl Engine {
     pub fn call_ended(&self) {
         self.running.fetch_sub(1, Ordering::AcqRel);
         self.idle.notify_waiters();
-        // The leader cannot tell whether the finished call was a waiting call, so resend the count.
+        // Report the number of idle calls again. The leader sees that a call has ended, but cannot
+        // tell whether that call was counted as idle.
         if self.waiting() > 0 {
             self.waiting_changed.notify_one();
         }
     }
 
-    /// Records that a running call has started or stopped waiting.
+    /// Records that a running provider call has become idle (`waits` is `true`) or active again.
+    /// Idle calls do not count against the engine's capacity.
     pub fn set_call_waiting(&self, waits: bool) {
         match waits {
             true => self.waiting.fetch_add(1, Ordering::AcqRel),
@@ -184,12 +187,14 @@ impl Engine {
         self.waiting_changed.notify_one();
     }
 
-    /// Returns the number of running calls that are only waiting.
+    /// Returns the number of running provider calls that are idle, and so do not count against the
+    /// engine's capacity.
     pub fn waiting(&self) -> u32 {
         self.waiting.load(Ordering::Acquire)
     }
 
-    /// Waits until the number of waiting calls should be reported to the leader.
+    /// Waits until the number of idle provider calls may have changed, and must be reported to the
+    /// leader again.
     pub async fn waiting_changed(&self) {
         self.waiting_changed.notified().await;
     }

@@ -69,13 +69,13 @@ pub struct EngineHub {
     links: Mutex<BTreeMap<EngineRef, mpsc::Sender<FromLeader>>>,
     intake: mpsc::Sender<ReceivedResults>,
     read_responses: mpsc::Sender<ReadResponse>,
-    /// The number of waiting calls that each engine last reported, and whether that report is still
-    /// unread. A missing entry means zero.
+    /// Each engine's last reported number of idle provider calls, and a flag that is set until
+    /// `take_waiting` returns that report. A missing entry means zero.
     waiting: Mutex<BTreeMap<EngineRef, (u32, bool)>>,
     availability: watch::Sender<u64>,
 }
 
-/// Receivers for the messages that arrive through a hub.
+/// The channels on which the leader receives action results and read responses from all engines.
 #[derive(Debug)]
 pub struct HubReceivers {
     /// Action results to propose.
@@ -178,8 +178,8 @@ impl EngineHub {
         engines.retain(|engine| links.contains_key(engine) && table.accepts_work(engine, now));
     }
 
-    /// Returns the counts of waiting calls that engines have reported since this method was last
-    /// called.
+    /// Returns the number of idle provider calls of each engine that has reported since the
+    /// previous call of this method.
     pub fn take_waiting(&self) -> Vec<(EngineRef, u32)> {
         let mut reported = lock(&self.waiting);
         let updates = reported.iter_mut().filter(|(_, (_, new))| *new);
@@ -192,8 +192,8 @@ impl EngineHub {
         updates
     }
 
-    /// Records an engine's count of waiting calls. Even an unchanged count is treated as new,
-    /// because other calls may have started and ended in the meantime.
+    /// Records how many of an engine's provider calls are idle. Marks the report as unread even if
+    /// the number is unchanged, because the number may now cover different calls.
     fn record_waiting(&self, engine: EngineRef, waiting: u32) {
         let mut reported = lock(&self.waiting);
         if waiting > 0 || reported.contains_key(&engine) {
@@ -219,7 +219,8 @@ impl EngineHub {
             let stop = proto::StopRequest {
                 reason: reason.to_owned(),
             };
-            // If the queue is full, the engine notices when its stream closes.
+            // The stop message is best effort. If the queue is full, the engine still sees its
+            // stream close.
             let _ = link.try_send(wrap(from_leader::Message::Stop(stop)));
         }
     }
@@ -327,7 +328,8 @@ impl EngineHub {
 
     fn detach(&self, engine: EngineRef, outbound: &mpsc::Sender<FromLeader>) {
         let mut links = lock(&self.links);
-        // The engine may have reconnected on a new stream in the meantime.
+        // Remove the entry only if it belongs to this stream. The engine may already have
+        // reconnected on a new stream.
         if links
             .get(&engine)
             .is_some_and(|link| link.same_channel(outbound))

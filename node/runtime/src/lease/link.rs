@@ -31,8 +31,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of messages queued for the leader: all unacknowledged batches, plus some read
 /// responses.
 const MAX_OUTBOUND_MESSAGES: usize = 256;
-/// Debounce delay for reporting changes in the number of waiting calls. The leader uses that number
-/// to assign additional calls.
+/// Debounce delay before the number of idle provider calls is reported. Idle calls free engine
+/// capacity, so the report lets the leader assign more calls.
 const WAITING_DEBOUNCE: Duration = Duration::from_millis(100);
 /// Number of heartbeat intervals without a message after which the leader is considered
 /// unreachable.
@@ -87,7 +87,7 @@ pub struct LeaderLink {
     pub responses: ReadResponseReceiver,
 }
 
-/// The follow-up that a message from the leader requires.
+/// The engine's next step after handling a message from the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FollowUp {
     Continue,
@@ -137,7 +137,8 @@ impl LeaderLink {
         let me = match self.registration() {
             Some(me) => me,
             None => {
-                // Calls of the old incarnation must end before the new incarnation starts any.
+                // The engine must register again. First abort the calls that run under its old
+                // registration and wait for them, so that they cannot overlap with new calls.
                 self.engine.surrender();
                 self.engine.calls_ended().await;
                 request_with_timeout(CONNECT_TIMEOUT, &mut leader, self.register(member)).await?
@@ -248,7 +249,8 @@ impl LeaderLink {
             running: self.engine.running(),
             waiting: self.engine.waiting(),
             draining: *self.engine.draining().borrow(),
-            // Evaluated last, because the lease period starts at this point.
+            // Keep this field last. `start_heartbeat` records the time from which the renewed lease
+            // is counted, so it should run just before sending.
             sequence: self.engine.start_heartbeat(),
         };
         send_message(outbound, from_engine::Message::Heartbeat(beat)).await
@@ -313,7 +315,8 @@ impl LeaderLink {
         }
     }
 
-    /// Surrenders the lease, because this incarnation has expired or is about to expire.
+    /// Gives up the lease and aborts running calls, because the engine's current registration has
+    /// expired or is about to expire.
     fn end_incarnation(&self) -> LinkError {
         self.engine.surrender();
         LinkError::IncarnationExpired
@@ -477,7 +480,8 @@ mod tests {
             };
             let (link, _answering) = test_link(Arc::new(Engine::new(profile)), UnresponsiveLeader { leader, contacted: asked });
             link.engine.report(anneal_statemachine::id::StackId(1), bytes::Bytes::from_static(b"result"));
-            // No heartbeat or batch has been sent, so every response is unsolicited.
+            // The engine has sent no heartbeat and no results yet. No message from the leader may
+            // therefore grant a lease or acknowledge the queued result.
             let _ = link.handle_message(message.clone());
             prop_assert!(!link.engine.holds_lease());
             prop_assert_eq!(link.engine.with_outbox(|outbox| outbox.len()), 1, "the result is still queued");

@@ -1,8 +1,9 @@
 //! Engine registration, heartbeats, leases and expiry.
 //!
-//! The lease logic does no I/O, and is in `own` for the engine and `table` for the leader. `link`
-//! is the engine's end of the stream between them, and `hub` is the leader's end. None of these
-//! modules depends on the work that runs under a lease.
+//! The module `own` tracks an engine's own lease, and `table` tracks all leases on the leader.
+//! Neither performs I/O. Each engine has a stream to the leader: `link` implements the engine's
+//! end, and `hub` the leader's end. None of these modules depends on the work that runs under a
+//! lease.
 
 pub mod clock;
 pub mod connector;

@@ -20,7 +20,7 @@ pub struct Renewal {
     pub lease_ms: u64,
     /// Age of the leader's last quorum acknowledgement when the heartbeat arrived.
     pub quorum_age_ms: u64,
-    /// The leader's state time when it responded.
+    /// The time on the state machine's clock at which the leader responded, in milliseconds.
     pub state_time_ms: u64,
 }
 
@@ -81,9 +81,11 @@ impl OwnLease {
         self.end.is_some_and(|end| now < end)
     }
 
-    /// Returns the earliest local time at which the state machine's clock can reach
-    /// `state_time_ms`, or `None` before the first renewal. The estimate is never late, because
-    /// that clock runs no faster than real time, and slower across a leader change.
+    /// Converts a time on the state machine's clock to local time. Returns `None` before the first
+    /// lease renewal.
+    ///
+    /// The result may be early but is never late: the state machine's clock runs no faster than
+    /// real time, and loses time during a leader change.
     pub fn to_boot_time(&self, state_time_ms: u64) -> Option<BootTime> {
         let (known_ms, sent) = self.state_time?;
         Some(sent.plus_ms(state_time_ms.saturating_sub(known_ms)))
@@ -160,7 +162,8 @@ mod tests {
         assert_eq!(lease.to_boot_time(100), None);
         let beat = lease.start_heartbeat(at(1_000));
         lease.renew(renewal(beat));
-        // The leader reported state time 100 at some point after local time 1,000.
+        // The heartbeat was sent at local time 1,000, and its response carried state time 100.
+        // State time 600 is thus reached at local time 1,500 at the earliest.
         assert_eq!(lease.to_boot_time(600), Some(at(1_500)));
         assert_eq!(
             lease.to_boot_time(50),

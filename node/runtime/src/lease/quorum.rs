@@ -25,8 +25,9 @@ impl QuorumClock {
         }
     }
 
-    /// Returns a lower bound for the boot time of an acknowledgement. Any suspend since the
-    /// previous call is assumed to have happened after the acknowledgement.
+    /// Converts the time at which a quorum `acknowledged` the leader to `BootTime`. If the system
+    /// was suspended since the previous call, assumes that the acknowledgement came first, so that
+    /// the result is never too recent.
     pub fn to_boot_time(
         &mut self,
         acknowledged: Instant,
@@ -69,8 +70,9 @@ mod tests {
         let mut clock = QuorumClock::new(start, boot(1_000));
         let early = clock.to_boot_time(after(100), after(150), boot(1_150));
         assert_eq!(early, boot(1_100));
-        // After a one-minute suspend, check the same acknowledgement, and then another from just
-        // before the suspend.
+        // Simulate a one-minute system suspend: boot time advances, but `Instant` does not. An
+        // acknowledgement from before the suspend must not look recent, whether or not its time was
+        // converted earlier.
         assert_eq!(
             clock.to_boot_time(after(100), after(160), boot(61_160)),
             early

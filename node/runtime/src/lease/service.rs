@@ -49,8 +49,8 @@ impl Engines for EngineService {
         request: Request<RegisterRequest>,
     ) -> Result<Response<RegisterReply>, Status> {
         self.replica.addressee().check(request.metadata())?;
-        // A member below the cluster's feature level receives no log entries, so it would never see
-        // its assignments.
+        // Reject an engine whose release does not support the cluster's feature level. Its member
+        // receives no log entries, so the engine would never see its assignments.
         self.replica
             .level()
             .admit(advertised_level(request.metadata()))?;

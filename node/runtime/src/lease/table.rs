@@ -71,10 +71,12 @@ pub enum RenewalRejection {
     /// assignments.
     #[error("the engine's applied index is not advancing")]
     ReplicaStalled,
-    /// This leader may have been deposed without noticing.
+    /// No quorum has acknowledged this leader recently, so another member may already be the
+    /// leader.
     #[error("no quorum has acknowledged this leader within the lease period")]
     NoQuorum,
-    /// The engine is unknown, or is registered under a different incarnation.
+    /// The engine is not registered, or the heartbeat belongs to another registration of the same
+    /// engine.
     #[error("this incarnation is not registered")]
     NotRegistered,
 }
@@ -94,8 +96,8 @@ pub enum LeaseStatus {
 struct LeaseEntry {
     renewed_at: BootTime,
     applied_index: u64,
-    /// The last time the engine's replica made progress or was level with the leader's applied
-    /// index.
+    /// The last time at which the engine's applied log index either advanced or equalled the
+    /// leader's. Used to detect a stalled replica.
     progressed_at: BootTime,
     draining: bool,
     /// Whether the engine's expiry has ever been proposed. If so, the lease is never renewed, even

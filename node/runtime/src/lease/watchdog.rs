@@ -18,8 +18,8 @@ pub fn spawn_watchdog(engine: Arc<Engine>) -> io::Result<JoinHandle<()>> {
     let timer = BootTimer::new()?;
     Ok(tokio::spawn(async move {
         if let Err(error) = watch(&engine, &timer).await {
-            // Without the watchdog, each call is still aborted by its own, less precise timer until
-            // the member has stopped.
+            // Logging the error is enough here. Until the member stops, each provider call still
+            // has its own, less precise timer that aborts the call when the lease expires.
             anneal_telemetry::error!(%error, "the lease timer failed");
         }
     }))

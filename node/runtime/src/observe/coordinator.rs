@@ -38,10 +38,12 @@ use crate::lease::hub::{EngineHub, ReadResponse};
 /// Maximum number of outstanding reads across all engines. Batched reads count as a fraction of a
 /// read.
 const MAX_PENDING_READS: usize = 256;
-/// Pause after the read budget runs out, so that reads are sent in batches. Waking up and sending a
-/// request for each read would cost more than the reads themselves. At the default rate, a batch
-/// has 50 reads, which fit into an engine's request queue even if each read belongs to a different
-/// stack.
+/// How long drift reads pause when they reach their rate limit. Tokens accumulate during the pause,
+/// so reads are sent in batches. A wake-up and a request per read would cost more than the read
+/// itself.
+///
+/// At the default rate, a batch has 50 reads. That fits into an engine's queue even if each read is
+/// for a different stack and needs its own request.
 const THROTTLE_PAUSE_MS: u64 = 125;
 /// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
@@ -77,7 +79,8 @@ struct ActiveCheck {
     engine_deadline: Instant,
     pending_reads: usize,
     report: DriftReport,
-    /// Vanished objects that are committed together when the check ends.
+    /// The objects that this check has found missing. They are committed together when the check
+    /// ends, so that the state machine can detect a mass disappearance before repairing any.
     vanished: BTreeMap<InstanceId, ObserveItem>,
     requester: CheckRequester,
 }
@@ -86,8 +89,8 @@ struct ActiveCheck {
 enum CheckRequester {
     /// A caller that is waiting for the result.
     Caller(oneshot::Sender<DriftReport>),
-    /// Store the result with the stack. The value is the log index of the entry that started the
-    /// check.
+    /// A check that was requested through the Raft log, whose result is stored with the stack.
+    /// Holds the log index of the request.
     Stack(u64),
     /// The coordinator itself. After finding an object missing, it checks whether similar objects
     /// in the stack are missing too.
@@ -106,7 +109,8 @@ pub(super) struct DriftCoordinator {
     /// Types whose providers batch concurrent reads.
     batched_types: BTreeSet<Text>,
     pending: BTreeMap<InstanceId, PendingRead>,
-    /// Total cost of the pending reads. An unbatched read costs `PARTS_PER_TOKEN`.
+    /// Total cost of the reads in flight, in thousandths of a rate-limit token. A read costs a
+    /// whole token (`PARTS_PER_TOKEN`), or less if its provider batches reads.
     pending_parts: usize,
     checks: BTreeMap<u64, ActiveCheck>,
     last_check: u64,
@@ -266,7 +270,7 @@ impl DriftCoordinator {
                 Err(ms) => return Duration::from_millis(ms).min(self.until_next_timeout()),
             };
             if parts > self.free_parts() {
-                // The next response or timeout wakes the loop.
+                // Too many reads are in flight. Sleep until a response arrives or a read times out.
                 return self.until_next_timeout();
             }
             let Some((stack, after)) = self.schedule.next_turn(now_ms) else {
@@ -291,7 +295,8 @@ impl DriftCoordinator {
         }
     }
 
-    /// Returns the remaining capacity for pending reads, in the same unit as `pending_parts`.
+    /// Returns how many more reads may be in flight, in fractional units: an unbatched read takes
+    /// `PARTS_PER_TOKEN` units.
     fn free_parts(&self) -> usize {
         (MAX_PENDING_READS * PARTS_PER_TOKEN).saturating_sub(self.pending_parts)
     }
@@ -329,7 +334,8 @@ impl DriftCoordinator {
             check.is_none() || pending.is_empty(),
             "a check must wait for pending reads of its instances"
         );
-        // Send all reads of a batched type to the same engine.
+        // If a provider batches the reads of a type, send them all to one engine, so that they can
+        // be combined.
         let mut engine_by_type: BTreeMap<Text, Option<EngineRef>> = BTreeMap::new();
         for target in targets {
             let engine = match target.batched {
@@ -428,7 +434,8 @@ impl DriftCoordinator {
     fn handle_response(&mut self, response: ReadResponse) {
         let instance = InstanceId(response.response.instance);
         if response.response.sequence == UNSOLICITED {
-            // An unsolicited report must not complete a pending read of the same instance.
+            // The engine sent this response on its own, after a provider notification. Record the
+            // difference, but keep waiting for any read of the instance that the leader requested.
             if let Some(Found::Different(different)) = response.response.found {
                 self.differences.extend(decode_item(&different));
             }
@@ -452,7 +459,8 @@ impl DriftCoordinator {
             Found::Same(_) => note(&mut |report| report.read += 1),
             Found::PassedOver(_) => note(&mut |_| {}),
             Found::Failed(failed) => {
-                // Plans must not rely on a scan that could not read every object.
+                // Forget when the stack was last scanned. Plans skip reading objects after a recent
+                // drift scan, which is only safe if that scan read every object.
                 self.freshness.remove(pending.stack);
                 anneal_telemetry::debug!(resource = %pending.resource, reason = failed.reason, "refresh failed");
                 note(&mut |report| {

@@ -15,7 +15,8 @@ pub(super) struct Freshness(Arc<Mutex<BTreeMap<StackId, ScanTimes>>>);
 struct ScanTimes {
     /// The start of the last complete scan.
     observed_ms: Option<u64>,
-    /// The start of the running scan, unless that scan has missed an object.
+    /// When the running drift scan started. Reset to `None` if the scan skips an object, because an
+    /// incomplete scan must not update `observed_ms`.
     started_ms: Option<u64>,
 }
 
@@ -28,7 +29,7 @@ impl Freshness {
         self.stacks().get(&stack)?.observed_ms
     }
 
-    /// Records that no observation of the stack is older than `at_ms`.
+    /// Records that the known state of every object in the stack dates from `at_ms` or later.
     pub(super) fn record(&self, stack: StackId, at_ms: u64) {
         let mut stacks = self.stacks();
         let times = stacks.entry(stack).or_default();
@@ -39,7 +40,8 @@ impl Freshness {
         self.stacks().entry(stack).or_default().started_ms = Some(now_ms);
     }
 
-    /// Records that the running scan could not request a read.
+    /// Records that the stack's running drift scan skipped an object, so that the scan does not
+    /// count as complete.
     pub(super) fn miss_object(&self, stack: StackId) {
         self.stacks().entry(stack).or_default().started_ms = None;
     }

@@ -46,8 +46,8 @@ pub struct RefreshSettings {
 
 impl Default for RefreshSettings {
     fn default() -> Self {
-        // Covers a stack of 100,000 resources within the default five-minute interval, using a few
-        // percent of one core.
+        // At 400 reads per second, a stack of 100,000 resources is scanned within the default
+        // five-minute interval, using a few percent of one core.
         Self {
             reads_per_second: 400,
         }
@@ -59,7 +59,7 @@ impl Default for RefreshSettings {
 pub struct DriftReport {
     /// Number of instances that were read.
     pub read: u64,
-    /// Log index at or before which all differences were committed, or 0 if no difference was
+    /// A log index by which all drift found by the check was committed, or 0 if nothing was
     /// proposed.
     pub index: u64,
     /// Resources that have drifted.
@@ -164,8 +164,9 @@ impl Observer {
         self.request(stack, CheckMode::ReportOnly).await
     }
 
-    /// Returns the wall time, in milliseconds since the Unix epoch, at which this leader began the
-    /// last complete background scan of a stack, or at which it saw the stack being created.
+    /// Returns the time as of which all of a stack's objects are known, in Unix milliseconds. This
+    /// is the start of this leader's last complete drift scan, or the time at which this leader saw
+    /// the stack being created.
     pub fn observed_ms(&self, stack: StackId) -> Option<u64> {
         self.freshness.observed_ms(stack)
     }

@@ -55,7 +55,7 @@ impl ChangeListener for NotificationSender {
 /// instance. Runs until the member shuts down.
 pub(super) async fn run(reader: Arc<DriftReader>) {
     let (instances, mut notifications) = mpsc::unbounded_channel();
-    // Holding the sender here keeps the channel open.
+    // `listener` keeps the channel open even after every provider's watch task has ended.
     let listener = Arc::new(NotificationSender {
         cluster_id: reader.env.cluster_id.clone(),
         instances,
@@ -111,7 +111,8 @@ async fn read_until_reported(reader: &DriftReader, instance: InstanceId) {
         };
         let settled = match reader.settled(instance) {
             Ok(settled) => settled,
-            // The drift was reported, and the instance is already being repaired.
+            // The instance is no longer settled after its drift was reported, so the repair has
+            // started.
             Err(_) if reported => return,
             Err(_) => continue,
         };

@@ -47,8 +47,9 @@ pub(super) struct ReadPage {
     pub(super) ended: bool,
 }
 
-/// Returns the next page of settled, readable instances, starting after `after`. Their total read
-/// cost is at most `max_parts`.
+/// Returns the next page of instances to check for drift, starting after the resource name `after`.
+/// Includes only settled, readable instances. `max_parts` limits their total cost, where an
+/// unbatched read costs `PARTS_PER_TOKEN`.
 pub(super) fn page(
     machine: &StateMachine,
     stack: StackId,

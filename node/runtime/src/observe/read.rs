@@ -77,7 +77,8 @@ pub(super) struct SettledInstance {
     /// Whether drift has already been recorded for this instance.
     pub(super) drifted: bool,
     host_bound: bool,
-    /// Whether the resource only reads external data, so that a changed attribute is drift.
+    /// Whether the resource only reads external data, as a data source does. For such a resource,
+    /// any changed attribute counts as drift.
     read_only: bool,
     ignored: IgnoredPaths,
     /// Digest of the stack's parameter values.
@@ -337,8 +338,8 @@ impl DriftReader {
                         differences,
                     ));
                 }
-                // The object is in sync. That only needs to be logged if drift was recorded earlier
-                // and must now be cleared.
+                // The object has no drift. Report that to the Raft log only if an earlier drift
+                // record must be cleared.
                 if settled.drifted {
                     RefreshOutcome::Different(DriftObservation::InSync, Vec::new())
                 } else {
@@ -348,7 +349,8 @@ impl DriftReader {
         })
     }
 
-    /// Returns the instance's provider configuration, or else the outcome to report.
+    /// Resolves the provider configuration for reading the instance. If that is not possible, the
+    /// inner `Err` holds the outcome to report instead.
     async fn provider_config(
         &self,
         settled: &SettledInstance,

@@ -8,8 +8,8 @@ use anneal_resource::values::canonical;
 use anneal_statemachine::{digest::value_digest, id::Text, row::AttributeRow};
 use serde_json::Value;
 
-/// Maximum number of differences per resource. Differences are stored in log entries, and a result
-/// can be arbitrarily large.
+/// Maximum number of differences reported per resource. A data source's result can be arbitrarily
+/// large, but its differences must fit into a log entry.
 const MAX_DIFFERENCES: usize = 20;
 
 /// Returns the attributes that have changed, each at the most specific path. `desired` is the

@@ -129,7 +129,8 @@ impl<S: Ord + Copy, R: Clone> ScanSchedule<S, R> {
         self.waiting.insert((scan.starts_at_ms, stack));
     }
 
-    /// Returns when the next turn is due, or `None` if no stacks are scheduled.
+    /// Returns when the next drift scan starts: 0 if a scan is in progress, or `None` if no stacks
+    /// are scheduled.
     pub fn next_at_ms(&self) -> Option<u64> {
         if !self.scanning.is_empty() {
             return Some(0);

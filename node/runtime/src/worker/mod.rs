@@ -180,7 +180,7 @@ impl WorkerService {
                 engine: 0,
             })),
         };
-        // The new channel has capacity for this message.
+        // This cannot fail, because the channel was just created and is empty.
         let _ = outbound.try_send(Ok(welcome));
         Ok(Response::new(ReceiverStream::new(out)))
     }
@@ -308,7 +308,7 @@ impl WorkerConnection {
 /// the results to be applied.
 async fn wait_until_drained(engine: &Engine, report_timeout: Duration) {
     let mut draining = engine.draining();
-    // Cannot fail, because the engine owns the sender.
+    // `wait_for` fails only if the sender is dropped, and `engine` keeps the sender alive.
     let _ = draining.wait_for(|draining| *draining).await;
     engine.calls_ended().await;
     let _ = timeout(report_timeout, engine.drained()).await;

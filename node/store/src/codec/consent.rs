@@ -30,8 +30,8 @@ pub(super) fn read_scope(value: i32) -> Result<ConsentScope, DecodeError> {
     })
 }
 
-/// Encodes the approval and the ids of the instances to replace from a `Consent::Plan`. Both are
-/// empty for any other kind of consent.
+/// Encodes the two fields of `Consent::Plan`: the approved actions, and the ids of the instances to
+/// replace. Returns empty values for the other variants.
 pub(super) fn plan_lists(consent: &Consent) -> (Option<proto::Approval>, Vec<u64>) {
     match consent {
         Consent::Plan {

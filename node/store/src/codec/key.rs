@@ -188,8 +188,8 @@ pub fn revisions_prefix(stack: StackId) -> Vec<u8> {
     build(REVISION, &[stack.0], b"")
 }
 
-/// Returns the key prefix of the rows that hold the resource declarations replaced by `revision`,
-/// one row per resource.
+/// Returns the key prefix of the history rows for `revision`. Each row holds the previous
+/// declaration of a resource that the revision changed.
 pub fn past_prefix(stack: StackId, revision: Revision) -> Vec<u8> {
     build(PAST, &[stack.0, revision.0], b"")
 }

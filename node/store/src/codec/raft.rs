@@ -68,7 +68,8 @@ pub fn vote_history(history: &BTreeMap<u64, u64>) -> proto::Stood {
     }
 }
 
-/// Converts the vote history from protobuf.
+/// Decodes the vote history: for each peer, the latest term in which this member voted for or
+/// followed that peer.
 pub fn read_vote_history(history: proto::Stood) -> BTreeMap<u64, u64> {
     history.last_terms.into_iter().collect()
 }

@@ -39,10 +39,10 @@ use crate::{
 /// Timeout for opening an append stream, unless Raft's own timeout is longer. Long enough to
 /// tolerate a peer that is starved of CPU.
 const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
-/// Initial delay before a failure to open a replication stream is reported. Doubles with each
-/// consecutive failure.
+/// How long to sleep before telling Raft that a replication stream could not be opened. The delay
+/// doubles with each consecutive failure.
 ///
-/// Without the delay Raft would retry immediately, because its own backoff only applies once a
+/// Without the delay, Raft would retry immediately, because its own backoff applies only once a
 /// stream is open.
 const REOPEN_DELAY: Duration = Duration::from_millis(50);
 /// Caps the reopen delay at 0.8 s, so that a recovered member is contacted promptly.
@@ -107,8 +107,8 @@ pub struct PeerConnection {
     level: ClusterLevel,
     channel: Result<Channel, String>,
     purpose: Purpose,
-    /// Number of consecutive failures since a stream was last opened. Also counts encrypted
-    /// checkpoints that were not sent because the peer cannot read them.
+    /// Number of consecutive failed attempts to open a stream to the peer. Withholding an encrypted
+    /// checkpoint that the peer cannot read also counts as a failure.
     failures: u32,
 }
 
@@ -147,7 +147,8 @@ impl PeerConnection {
             .map_err(|status| unreachable(&status))?;
         let admitted = self.level.admit(advertised_level(opened.metadata()));
         admitted.map_err(|error| too_old(&error))?;
-        // Sending fails for a heartbeat stream, which does not wait for this signal.
+        // The peer supports the cluster's feature level, so let the stream start sending entries.
+        // Ignore a send error: a heartbeat stream does not wait for this signal.
         let _ = level_ok_tx.send(());
         Ok(opened.into_inner())
     }

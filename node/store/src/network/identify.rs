@@ -18,13 +18,15 @@ pub struct PeerInfo {
     pub member_id: u64,
     /// Identifies the peer's process. 0 if the peer's release does not report the value.
     pub process: u64,
-    /// The peer's machine fingerprint. Only set by `identify`.
+    /// A fingerprint that distinguishes the peer's machine from clones with the same host id. Only
+    /// set by `identify`.
     pub machine: String,
     /// Whether the peer's cluster has a leader. Only set by `identify`.
     pub has_leader: bool,
     /// Whether the peer's cluster is paused. Only set by `identify`.
     pub is_paused: bool,
-    /// The peer's roster. `None` after `identify`, or if the peer's release has no roster.
+    /// The peer's list of members, with their addresses and acknowledged Raft state. `None` in the
+    /// result of `identify`, or if the peer's release predates rosters.
     pub roster: Option<RosterMessage>,
 }
 

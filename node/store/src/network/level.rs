@@ -1,4 +1,5 @@
-//! The feature level that a peer must support to take part in the cluster.
+//! Checks that a peer's release supports the cluster's feature level, the version of the state
+//! machine's rules that all members follow.
 
 use std::sync::{
     Arc,
@@ -57,7 +58,7 @@ impl UnsupportedLevel {
 
 impl From<UnsupportedLevel> for Status {
     fn from(error: UnsupportedLevel) -> Self {
-        // Use a distinct status code, so that the caller knows not to retry.
+        // `Unimplemented` tells the caller that a release is too old, so retrying cannot help.
         Status::unimplemented(error.to_string())
     }
 }

@@ -31,7 +31,8 @@ pub(crate) struct ReceivedCheckpoint {
     /// Staging directory with the files, re-encrypted with this member's keys if encryption is
     /// enabled.
     pub(crate) staging: Staging,
-    /// Position read from the checkpoint itself. The last log ID has been checked against `head`.
+    /// The last applied log position, as stored in the checkpoint's files. Its log ID matches the
+    /// ID that the sender announced in `head`.
     pub(crate) position: AppliedPosition,
 }
 
@@ -372,7 +373,8 @@ mod tests {
                         prop_assert_eq!(received.position.last, announced);
                     }
                     Err(reason) => {
-                        // Any other message would indicate a panic in the writer.
+                        // Corrupt input must produce one of these two errors. Any other error means
+                        // that the thread that writes the checkpoint panicked.
                         let expected = ["is not usable", "failed to store"];
                         prop_assert!(expected.iter().any(|expected| reason.message().contains(expected)), "{}", reason);
                     }

@@ -141,11 +141,11 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// Records the removal of a stack, so that clients reading the namespace's events can tell that
-    /// some are missing.
+    /// Stores the log index at which a stack was removed, so that clients that read the namespace's
+    /// events can detect the gap.
     ///
-    /// If a record of the deleted stack is retained, its events are kept until that record is
-    /// removed or the events expire.
+    /// Also deletes the stack's events, unless a record of the deleted stack is kept
+    /// (`is_retained`). The events then stay until that record is removed or they expire.
     fn record_stack_removal(
         &mut self,
         stack: StackId,

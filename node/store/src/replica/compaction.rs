@@ -30,8 +30,9 @@ pub struct LogLimits {
 
 impl Default for LogLimits {
     fn default() -> Self {
-        // These limits can be large. A restart replays only the entries since the rows were last
-        // flushed, and even at full load, streaming a gigabyte of log takes only a few seconds.
+        // Checkpoints can be infrequent, because a long log costs little. A restart replays only
+        // the entries since the rows were last flushed, and streaming a gigabyte of log takes a few
+        // seconds even at full load.
         Self {
             checkpoint_bytes: 256 << 20,
             checkpoint_entries: 200_000,
@@ -72,11 +73,11 @@ pub(super) async fn run(replica: Replica, limits: LogLimits) {
     }
 }
 
-/// Returns whether a checkpoint may be requested again. `last_request` holds the checkpoint index
-/// and the time as of the previous request.
+/// Returns whether another checkpoint may be requested. `checkpoint` is the index of the newest
+/// checkpoint. `last_request` holds that index, and the time, when the previous request was made.
 ///
-/// Returns `true` once `CHECKPOINT_RETRY_DELAY` has elapsed or any new checkpoint has appeared,
-/// including one that Raft had started before the request.
+/// A request is allowed after `CHECKPOINT_RETRY_DELAY`, or as soon as any new checkpoint exists,
+/// even if Raft had started that checkpoint before the previous request.
 fn is_due(last_request: Option<(u64, Instant)>, checkpoint: u64, now: Instant) -> bool {
     last_request.is_none_or(|(before, at)| {
         before != checkpoint || now.duration_since(at) >= CHECKPOINT_RETRY_DELAY
@@ -96,8 +97,8 @@ mod tests {
             !is_due(last_request, 100, now),
             "the requested checkpoint is still being built"
         );
-        // The request was for entry 250, but the checkpoint that Raft had already started ends at
-        // 200.
+        // A newer checkpoint (index 200) has appeared, so another may be requested at once. Raft
+        // may have started that checkpoint earlier and ignored the last request.
         assert!(is_due(last_request, 200, now));
         assert!(is_due(last_request, 100, now + CHECKPOINT_RETRY_DELAY));
     }

@@ -28,8 +28,8 @@ struct DigestComparison {
     /// For each member that could be checked, the first index at which its state is known to
     /// differ, or `None` if the state matches.
     checked: BTreeMap<u64, Option<u64>>,
-    /// Index at which the states differ but too few voters responded to determine the correct
-    /// digest.
+    /// A log index at which the members' state digests differ, while too few voters have responded
+    /// to tell which digest is correct.
     undecided_at: Option<u64>,
 }
 
@@ -89,8 +89,9 @@ fn compare_reports(
         for (member, digest) in at_index {
             let differs_at = comparison.checked.entry(member).or_default();
             *differs_at = match digest == agreed {
-                // The digests match, which clears any earlier mismatch: the member must have
-                // installed a checkpoint since then.
+                // Clear any mismatch at an earlier index. Diverged digests never match again on
+                // their own, so the member must have replaced its state with a checkpoint since
+                // then.
                 true => None,
                 false => differs_at.or(Some(index)),
             };
@@ -127,7 +128,8 @@ impl Replica {
             Some((*id, digests.collect::<Digests>()))
         });
         let responses = futures_util::future::join_all(requests).await;
-        // Read the local digests last, because a checkpoint may have been installed while waiting.
+        // Read this member's digests only after the peers have responded. Installing a checkpoint
+        // in the meantime would have made an earlier copy outdated.
         let own = self.digests();
         let newest = own.keys().next_back().copied();
         let responses = responses.into_iter().flatten();

@@ -10,7 +10,7 @@ use super::COMMAND_BYTES;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LeaderHint {
     pub member_id: u64,
-    /// The leader's address, as `HOST:PORT`.
+    /// The `HOST:PORT` at which callers can reach the leader.
     pub address: String,
 }
 
@@ -92,7 +92,7 @@ pub enum MembershipError {
     LosesQuorum {
         /// The member to be removed or demoted.
         member_id: u64,
-        /// Number of remaining voters that responded.
+        /// Number of reachable voters, not counting the member to be removed or demoted.
         live: usize,
         /// Total number of remaining voters.
         voters: usize,

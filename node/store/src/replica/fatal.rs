@@ -115,8 +115,8 @@ impl Replica {
     }
 
     fn fail_on_unexpected_exit(&self, name: &str) {
-        // Do not report the exit if Raft has already stopped, because that is what made the task
-        // exit.
+        // Background tasks exit when Raft stops, so an exit is unexpected only while Raft is
+        // running.
         if self.stopped().now_or_never().is_none() {
             self.fail(format_args!("{name} exited unexpectedly"));
         }

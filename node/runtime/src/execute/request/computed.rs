@@ -15,10 +15,12 @@ use crate::execute::call::{ProviderResponse, wait_for_abort};
 use crate::execute::outcome;
 use crate::execute::preflight::{ChunkProgress, LostPredecessors};
 
-/// A provider configuration that is evaluated just before the call.
+/// A provider configuration that reads other resources or data sources, and so must be evaluated
+/// just before the provider call.
 pub(super) struct ComputedConfig {
     declared: ProviderConfig,
-    /// The configuration that was last applied, for an update or its probe.
+    /// The provider configuration with which the object was last applied. Set only for an update,
+    /// or for the probe after an interrupted update.
     applied: Option<ProviderConfig>,
     /// An extra attribute to store with the object, which records the address that the provider was
     /// configured to call.
@@ -31,9 +33,11 @@ impl ProviderRequest {
         self.computed.is_some()
     }
 
-    /// Resolves a constant provider configuration, and leaves a computed one to
-    /// [`Self::configure`]. If `is_previous`, `declared` is the configuration of the object's old
-    /// location. Returns the action's result if the provider cannot be called.
+    /// Loads the provider configuration `declared`. A configuration that reads other resources or
+    /// data sources is only saved here, and [`Self::configure`] evaluates it later.
+    ///
+    /// Set `is_previous` if `declared` is the old configuration, from before the provider's
+    /// location changed. Returns the result to report if the provider cannot be called.
     pub(super) fn load_config(
         &mut self,
         rows: &Rows<'_>,
@@ -63,8 +67,8 @@ impl ProviderRequest {
         Ok(None)
     }
 
-    /// Returns the provider configuration that the object was last applied with, if the action is
-    /// an update or its probe.
+    /// Returns the provider configuration with which the object was last created or updated.
+    /// Returns `None` unless the action is an update, or a probe after an interrupted update.
     fn applied_config(
         &self,
         rows: &Rows<'_>,
@@ -115,8 +119,9 @@ impl ProviderRequest {
         };
         match resolved {
             Ok((resolved, location)) => {
-                // Record the provider's address only for managed objects. Data sources and
-                // `external_id` objects are only read, so they always use the current address.
+                // For a managed object, store the address that the provider calls, so that a later
+                // change of location can be detected. Data sources and `external_id` objects are
+                // only read, and always use the current address.
                 let is_managed = !is_data_source && self.external_id.is_none();
                 if let Some(computed) = self.computed.as_mut().filter(|_| is_managed) {
                     computed.location = location.into_attribute();
@@ -129,8 +134,8 @@ impl ProviderRequest {
         }
     }
 
-    /// Prepares the provider configuration for this action. Returns `None` for an update whose new
-    /// configuration points to a different location than the object's.
+    /// Prepares the provider configuration for this action. Returns `None` if the action is an
+    /// update and the new configuration points away from the location where the object exists.
     fn prepare_config(
         &mut self,
         replica: &Replica,
@@ -175,7 +180,9 @@ impl ProviderRequest {
         if assignment.action == Action::Update {
             return Ok(None);
         }
-        // The probe reads the object's old location, so it cannot find the lost update's result.
+        // This is a probe after an interrupted update that changed the provider's location. Read
+        // the old location, and discard the update's inputs: the object found there cannot be the
+        // update's result.
         let prepared = existing.prepare(applied)?;
         self.discard_target();
         Ok(Some(prepared))
@@ -193,12 +200,13 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns a function to run on the result of a call whose provider configuration was computed.
+    /// Returns a closure that post-processes the call's result, for providers whose configuration
+    /// reads other resources or data sources.
     ///
-    /// The function adds the attribute that records the provider's address. Every result must
-    /// include that attribute, because reported attributes replace the stored ones. After a
-    /// failure, the function also discards the stack's cached tokens, so that the retry gets new
-    /// credentials.
+    /// The closure adds an attribute that records the address that the provider called. Every
+    /// result needs this attribute, because reported attributes replace the stored attributes.
+    /// After a failure, the closure also discards the stack's cached tokens, so that the retry gets
+    /// new credentials.
     pub(crate) fn after_computed_call<'e>(
         &self,
         env: &'e ProviderEnv,

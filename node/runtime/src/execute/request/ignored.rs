@@ -34,8 +34,9 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns the result of an update that ends without a provider call, because only ignored
-    /// values have changed or because the update would expose a secret.
+    /// Completes an update without calling the provider, if `ignore_changes` decides the outcome.
+    /// The result is a success if only ignored values changed, and a failure if an ignored secret
+    /// would no longer be masked. Returns `None` if the provider must be called.
     pub(super) fn finish_ignored_update(
         &self,
         rows: &Rows<'_>,
@@ -78,7 +79,8 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns a successful result that repeats the stored attributes, and so affects no dependent.
+    /// Builds a successful result from the instance's stored attributes, without calling the
+    /// provider. No attribute changes, so no dependent needs an update.
     fn stored_result(&self, rows: &Rows<'_>, used: &ActionInputs) -> std::io::Result<ActionResult> {
         let instance = self.snapshot.assignment.instance;
         let reference_id = rows.attribute(instance, None)?.map(|row| (None, row));

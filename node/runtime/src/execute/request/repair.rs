@@ -18,8 +18,9 @@ use super::ProviderRequest;
 use crate::execute::call::{ProviderResponse, wait_for_abort};
 
 impl ProviderRequest {
-    /// Returns whether `response` demands a replacement because of drift, meaning that the change
-    /// from the applied to the desired properties does not explain the replacement.
+    /// Returns whether `response` requests a replacement that is caused by drift. Drift is assumed
+    /// if the difference between the last applied and the desired properties would not force a
+    /// replacement.
     pub(crate) async fn is_replaced_for_drift(
         &self,
         ctx: &CallContext,
@@ -31,15 +32,17 @@ impl ProviderRequest {
         if because.is_empty() || !because.iter().all(|path| self.is_unchanged_property(path)) {
             return false;
         }
-        // Confirm with a plan, because a provider may name an unchanged property even though a
-        // change to another property forces the replacement. If planning fails, assume drift:
-        // asking the operator for approval is the safe choice.
+        // The provider blames only unchanged properties, which suggests drift. An edit to another
+        // property could still be the cause, so confirm with a plan, which ignores drift. If
+        // planning fails, assume drift, because asking the operator for approval is the safe
+        // choice.
         let declared = self.declared_replacement(ctx).await;
         !because.iter().any(|path| declared.contains(path))
     }
 
-    /// Returns whether `response` demands a replacement that an edit of the definition would also
-    /// require without drift. Returns `false` if the stack has no unrepaired drift.
+    /// Returns whether the replacement that `response` requests is caused by an edit of the
+    /// resource's definition, and would be needed even without drift. This is only checked while
+    /// the stack has unrepaired drift. Otherwise, the result is `false`.
     pub(crate) async fn is_replaced_for_edit(
         &self,
         replica: &Replica,
@@ -72,8 +75,9 @@ impl ProviderRequest {
         before != after && self.declared_replacement(ctx).await.iter().any(is_edited)
     }
 
-    /// Returns the properties that force a replacement according to a plan, or none if the plan
-    /// fails. A plan starts from the stored state, so drift of the object has no effect.
+    /// Asks the provider to plan the update, and returns the properties that force a replacement.
+    /// The plan uses the stored state, so drift does not affect the result. Returns an empty list
+    /// if planning fails.
     async fn declared_replacement(&self, ctx: &CallContext) -> Vec<PropertyPath> {
         let plan = self.provider.plan(PlanRequest {
             type_name: &self.definition.type_name,
@@ -105,7 +109,8 @@ impl ProviderRequest {
     }
 }
 
-/// Returns the value at `path`, or the enclosing value if the path does not fit that value's shape.
+/// Returns the value at `path`. If a step does not apply to a value's type, such as an index into a
+/// string, stops and returns that value.
 fn value_at<'a>(properties: &'a Values, path: &PropertyPath) -> Option<&'a Value> {
     let mut value = properties.get(path.top()?)?;
     for step in &path.0[1..] {

@@ -21,14 +21,17 @@ use super::{PreparedAction, ProviderRequest};
 use crate::execute::outcome;
 use crate::execute::preflight::ChunkProgress;
 
-/// The name and instance of a dependency that may be the software config. The instance is `None` if
-/// an earlier step of the current chunk creates it.
+/// A dependency that may be the deployment's software config, as `(resource name, instance)`. The
+/// instance is `None` if an earlier step of the current chunk creates the dependency.
 type Candidate = (Text, Option<InstanceId>);
 
 impl ProviderRequest {
-    /// Completes a property that needs an attribute of another resource, but evaluated to only that
-    /// resource's reference id. Looks up the attribute, and passes it to the provider as an extra
-    /// property named `PROPERTY.ATTRIBUTE`.
+    /// Handles a property that holds only another resource's id (from `get_resource`), although the
+    /// provider needs an attribute of that resource. An example is a software deployment's
+    /// `config`.
+    ///
+    /// Finds the resource, and passes its attribute to the provider as an extra property named
+    /// `PROPERTY.ATTRIBUTE`.
     pub(crate) fn with_whole_value(
         mut self: Box<Self>,
         replica: &Replica,
@@ -66,8 +69,9 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns the dependencies whose type has `attribute`. The search only passes through resources
-    /// that forward values, such as nested stacks.
+    /// Returns the direct and indirect dependencies whose type has `attribute`. The search visits
+    /// only resources without an external object, such as the nested stacks that pass a value
+    /// along.
     fn candidates(&self, machine: &StateMachine, attribute: &str) -> Vec<Candidate> {
         let mut to_visit = machine.requires(self.snapshot.assignment.resource).to_vec();
         let mut seen: BTreeSet<_> = to_visit.iter().copied().collect();
@@ -90,7 +94,8 @@ impl ProviderRequest {
     }
 }
 
-/// Returns the distinct values of `attribute` among the candidates whose reference id is `id`.
+/// Finds the candidate resources for which `get_resource` returns `id`, and returns their distinct
+/// values of `attribute`.
 fn values_for(
     rows: &Rows<'_>,
     progress: &ChunkProgress,

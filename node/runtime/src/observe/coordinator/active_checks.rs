@@ -114,7 +114,7 @@ impl DriftCoordinator {
                 continue;
             };
             match check.requester {
-                // The caller may have stopped waiting.
+                // Ignore a send error, which means that the caller no longer waits for the report.
                 CheckRequester::Caller(reply) => drop(reply.send(check.report)),
                 CheckRequester::Peers(_) => {}
                 CheckRequester::Stack(begun) => {

@@ -19,19 +19,23 @@ use super::{CheckRequester, DriftCoordinator, PendingRead};
 use crate::observe::CheckMode;
 use crate::observe::page::ReadPage;
 
-/// Number of vanished objects at which a check commits them early, to bound the size of the entry.
+/// A drift check normally commits all missing objects together when it ends. Once this many have
+/// accumulated, they are committed early, to bound the size of the log entry.
 const MAX_BATCH_ITEMS: usize = 1_000;
-/// Minimum number of peers to read. Well above five, the number of vanished objects at which the
-/// state machine requires approval for their repair.
+/// Minimum number of similar objects to read after an object is found missing. Must be well above
+/// five, because the state machine requires approval for the repair once five objects are missing.
 const MIN_PEER_READS: usize = 20;
-/// A survey reads an additional peer for every this many resources in the stack. In large stacks,
-/// the state machine's threshold grows to 1 in 1,000 resources, so the sample must grow too.
+/// After an object is found missing, one more similar object is read per this many resources in the
+/// stack. In a large stack, repairs need approval once 1 in 1,000 resources is missing, so the
+/// sample must grow with the stack to reach that threshold.
 const RESOURCES_PER_PEER_READ: usize = 500;
 
-/// A check of other objects of the same type family as a vanished object. If the provider merely
-/// has the wrong credentials, these objects appear to have vanished too.
+/// A drift check that starts when an object is found missing, and samples other objects with the
+/// same type prefix. If many are missing too, the cause may be wrong provider credentials instead
+/// of real deletions.
 pub(super) struct PeerSurvey {
-    /// The first word of the peers' type names, such as `OS` or `aws`.
+    /// The type name prefix, such as `OS` or `aws`, of the missing object. Only objects with the
+    /// same prefix are read.
     family: Text,
     remaining_reads: usize,
 }
@@ -40,9 +44,11 @@ fn family(type_name: &str) -> &str {
     type_name.split([':', '_', '.']).next().unwrap_or(type_name)
 }
 
-/// Returns the instance's type family, or `None` if its disappearance would not count towards the
-/// threshold at which repairs need approval. Stateless local objects such as files and processes do
-/// not count, nor does an object that is already known to be missing.
+/// Returns the prefix of the instance's type name, such as `OS` or `aws`, or `None` if its
+/// disappearance is not counted.
+///
+/// Repairs need approval once too many objects have disappeared. That count excludes stateless
+/// local objects, such as files and processes, and objects that are already known to be missing.
 fn counted_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> {
     let row = machine.instance(instance)?.row;
     let is_disposable = row.traits.host_bound && !machine.is_stateful(instance);
@@ -52,7 +58,8 @@ fn counted_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> 
 }
 
 impl DriftCoordinator {
-    /// Queues the result of `read` for the log, or holds it back if the object has vanished.
+    /// Queues the drift that `read` found for the Raft log. A missing object is instead added to a
+    /// drift check, which commits all missing objects together.
     pub(super) fn queue_difference(&mut self, read: &PendingRead, item: ObserveItem) {
         let family = match item.observation {
             DriftObservation::Vanished => self.replica.read(|it| counted_family(it, item.instance)),
@@ -65,7 +72,8 @@ impl DriftCoordinator {
         }
     }
 
-    /// Returns the id of the survey of a type family in a stack, which is started if necessary.
+    /// Starts a drift check that samples the stack's objects with the type prefix `family`, unless
+    /// such a check is already running. Returns the check's id.
     fn survey(&mut self, stack: StackId, family: Text) -> u64 {
         let running = self.checks.iter().find(|(_, check)| {
             check.stack == stack
@@ -83,15 +91,17 @@ impl DriftCoordinator {
             remaining_reads: MIN_PEER_READS + size / RESOURCES_PER_PEER_READ,
         };
         self.begin_check(stack, CheckMode::Commit, CheckRequester::Peers(survey));
-        // Do not wait for an engine to become available for a peer, because that would delay the
-        // repair of the vanished object.
+        // Expire the deadline now, so that this check skips objects for which no engine is
+        // available. Waiting would delay the repair of the missing object.
         if let Some(check) = self.checks.get_mut(&self.last_check) {
             check.engine_deadline = Instant::now();
         }
         self.last_check
     }
 
-    /// Reduces a page to the peers that still have to be read, if the check `id` is a survey.
+    /// If the check `id` samples objects similar to a missing object, restricts `page` to that
+    /// sample: the same type prefix, not yet found missing, and within the remaining number of
+    /// reads.
     pub(super) fn narrow_to_peers(&mut self, id: u64, page: &mut ReadPage) {
         let Some(check) = self.checks.get_mut(&id) else {
             return;
@@ -108,8 +118,9 @@ impl DriftCoordinator {
         page.targets.truncate(survey.remaining_reads);
         survey.remaining_reads -= page.targets.len();
         page.ended |= survey.remaining_reads == 0;
-        // If a peer is already being read in the background, use that read's result for the survey.
-        // Waiting until no reads are in flight could take forever if reads are slow.
+        // If a background read of a sampled object is already in flight, attach that read to this
+        // check instead of starting another. Waiting for all background reads to finish could take
+        // forever if reads are slow.
         page.targets.retain(|target| {
             let Some(read) = self.pending.get_mut(&target.instance) else {
                 return true;
@@ -122,7 +133,9 @@ impl DriftCoordinator {
         });
     }
 
-    /// Removes and returns the next batch of vanished objects that is ready to be committed.
+    /// Takes the missing objects that a drift check has collected, so that they can be committed
+    /// together. A check's batch is ready when the check has ended or the batch has
+    /// `MAX_BATCH_ITEMS` items.
     pub(super) fn take_vanished(&mut self) -> Option<Vec<ObserveItem>> {
         let check = self.checks.values_mut().find(|check| {
             let count = check.vanished.len();
