@@ -160,8 +160,9 @@ impl Configured {
         };
         let mut config = Json::clone(&ctx.config);
         insert_all(&mut config, &values);
-        // Give the configuration a name that stays the same when its credentials change. The plugin
-        // host uses the name to stop the plugin process that has the old credentials.
+        // Tag the provider configuration with a name that does not depend on its credentials. When
+        // the credentials change, the plugin host uses this name to find and stop the plugin
+        // process that still has the old credentials.
         config[LATE_KEY] = format!("{stack} {description}").into();
         let ctx = CallContext {
             config: Arc::new(config),
@@ -269,8 +270,8 @@ impl Provider for LateProvider {
         ctx: &CallContext,
         request: AcceptRequest<'_>,
     ) -> Result<Option<Accepted>, Failure> {
-        // Do not add write-only arguments, because the properties that this call returns are
-        // stored.
+        // Unlike other calls, this call gets no write-only arguments. The properties that it
+        // returns are persisted, and write-only values must never be stored.
         let call = |ctx| async move { self.inner.accept_changes(&ctx, request).await };
         self.call(ctx, &[], call).await
     }

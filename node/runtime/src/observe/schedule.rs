@@ -17,7 +17,8 @@ const JITTER_PERCENT: u64 = 20;
 struct StackScan<R> {
     interval_ms: u64,
     starts_at_ms: u64,
-    /// The last resource visited. Only meaningful during a scan.
+    /// The resource after which the stack's drift scan resumes. Only meaningful while `scanning` is
+    /// set.
     cursor: Option<R>,
     scanning: bool,
 }
