@@ -83,7 +83,7 @@ const EXTERNAL: &str = "\"external\":";
 enum KeyOrder {
     /// Alphabetical order, for maps whose key order is insignificant.
     Sorted,
-    /// Source order.
+    /// Map keys keep the order in which the source lists them.
     Preserved,
 }
 
@@ -121,7 +121,9 @@ pub fn encode_provider(config: &Value, secrets: Option<&str>) -> String {
     out
 }
 
-/// Encodes a provider configuration that reads resources. `computed` holds the public expressions.
+/// Encodes a provider configuration in which some settings reference resources. `computed` holds
+/// those settings, except secrets. `config` holds the constant settings, and `secrets` names the
+/// hidden parameter that stores the secrets.
 pub fn encode_computed_provider(computed: &Entries, config: &Value, secrets: &str) -> String {
     let mut out = String::from("{\"computed\":");
     write_entries(computed, |_| KeyOrder::Sorted, KeyOrder::Sorted, &mut out);
@@ -201,8 +203,9 @@ fn write(value: &Value, order: KeyOrder, out: &mut String) {
             write_text(call.function.name, out);
             out.push(',');
             match &call.arguments {
-                // Preserve significant key order, so that deferred evaluation gives the same result
-                // as immediate evaluation.
+                // Some functions depend on the key order of an argument. Leave those keys unsorted,
+                // so that evaluating the stored call gives the same result as evaluating it at
+                // compile time.
                 Value::Map(arguments) => {
                     let child_order =
                         |key: &str| match call.function.ordered_arguments.contains(&key) {
@@ -284,7 +287,9 @@ pub fn write_text(text: &str, out: &mut String) {
 pub fn with_suspended(body: &[u8], suspended: bool) -> Vec<u8> {
     let mut body = body.to_vec();
     let mark = format!(",\"{SUSPENDED}\":true").into_bytes();
-    // Search from the end, because only the type name and version follow this key.
+    // The flag belongs directly before the top-level `type` key. Search backwards, because the
+    // properties may contain the same text, whereas only the type name and the version follow the
+    // top-level key.
     let type_key = b",\"type\":";
     let mut starts = (0..body.len()).rev();
     let Some(at) = starts.find(|at| body[*at..].starts_with(type_key)) else {
@@ -341,8 +346,8 @@ pub fn referenced_resource_in(value: &str) -> Option<String> {
     referenced_resource(&serde_json::from_str(value).ok()?).map(str::to_owned)
 }
 
-/// Returns the id of an external resource, or `None` for any other resource. Those are recognized
-/// from the start of the body, without parsing it.
+/// Returns the `external_id` in a resource body, or `None` if the resource is not external. The id
+/// is always the first field, so the rest of the body is not parsed.
 pub fn external_id(body: &[u8]) -> Option<String> {
     let rest = body.strip_prefix(b"{")?.strip_prefix(EXTERNAL.as_bytes())?;
     let mut texts = serde_json::Deserializer::from_slice(rest).into_iter::<String>();
@@ -354,10 +359,10 @@ pub fn decode_provider(body: &[u8]) -> Result<Option<(Value, Option<String>)>, B
     Ok(decode_provider_parts(body)?.map(|parts| (parts.config, parts.secrets)))
 }
 
-/// The `provider` member of a resource body.
+/// The decoded `provider` field of a resource body.
 pub(crate) struct ProviderParts {
     pub(crate) config: Value,
-    /// The public expressions, encoded like the body of an output.
+    /// The non-secret settings that depend on other resources, encoded like the body of an output.
     pub(crate) computed: Option<Vec<u8>>,
     pub(crate) secrets: Option<String>,
 }
@@ -379,7 +384,7 @@ pub(crate) fn decode_provider_parts(body: &[u8]) -> Result<Option<ProviderParts>
     };
     let computed = provider.remove("computed");
     Ok(Some(ProviderParts {
-        // The constant part contains no calls.
+        // `config` holds only constants, so no function names need to be resolved.
         config: decode(config, |_| None)?,
         computed: computed.map(|it| format!("{{\"v\":{VERSION},\"value\":{it}}}").into_bytes()),
         secrets,

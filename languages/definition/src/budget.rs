@@ -19,12 +19,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use crate::limits::Limits;
 
-/// Bytes that can be copied or scanned in one step, which takes about 100 ns in a release build.
+/// Number of copied or scanned bytes that count as one step of the work budget. A step takes about
+/// 100 ns in a release build.
 pub const BYTES_PER_STEP: usize = 256;
-/// Names that can be compared in one step.
+/// Number of name comparisons that count as one step of the work budget.
 pub const KEYS_PER_STEP: usize = 16;
-/// Extra steps granted for each compiled resource or evaluated definition. A typical resource needs
-/// about 20, so a stack never exhausts the budget merely by being large.
+/// Amount by which each compiled resource or evaluated definition raises the budget's step limit. A
+/// typical resource needs about 20 steps, so a stack never exhausts the budget merely by being
+/// large.
 const STEPS_PER_RESOURCE: u64 = 2_000;
 /// Extra working memory granted for each resource, in bytes.
 const BYTES_PER_RESOURCE: usize = 2 << 10;
@@ -92,7 +94,8 @@ struct Shared {
 struct Usage {
     steps_left: u64,
     live: LiveUsage,
-    /// Bytes granted by the allowance so far, which is the peak of `live.bytes`.
+    /// Total bytes that the `Limits::memory` callback has approved so far. At least the peak of
+    /// `live.bytes`.
     reserved_bytes: usize,
     exhausted: Option<Exhausted>,
 }
@@ -149,7 +152,8 @@ impl Budget {
         job()
     }
 
-    /// Cancels the work by making the next charge fail. May be called from any thread.
+    /// Cancels the work: the next attempt to spend steps or memory from this budget fails. May be
+    /// called from any thread.
     pub fn cancel(&self) {
         self.0.cancelled.store(true, Ordering::Relaxed);
     }
@@ -168,7 +172,8 @@ fn with_current<T>(read: impl FnOnce(&Budget) -> T) -> Option<T> {
     CURRENT.with_borrow(|current| current.as_ref().map(read))
 }
 
-/// Applies a charge to the current budget, if any, and records the first failure.
+/// Calls `apply` to add work or memory to the usage of the current thread's budget. After a failure
+/// or a cancellation, every later call returns the same error. Succeeds if no budget is installed.
 fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> ChargeResult {
     let charged = with_current(|budget| {
         let mut usage = budget.usage();
@@ -183,11 +188,12 @@ fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> C
     charged.flatten().map_or(Ok(()), Err)
 }
 
-/// The result of a charge.
+/// The result of counting work or memory against the budget.
 pub type ChargeResult = Result<(), Exhausted>;
 
-/// Runs an entry point of this crate on the caller's budget, or on a new budget if none is
-/// installed. Memory and resources that `job` charged are released on return; steps are not.
+/// Runs `job`, typically a whole compilation or evaluation, under the current thread's budget.
+/// Creates a budget from `limits` if the thread has none. When `job` returns, its memory and
+/// resource counts are released, but its steps remain spent.
 pub fn metered<T>(limits: &Limits, job: impl FnOnce() -> T) -> T {
     let Some(budget) = with_current(Budget::clone) else {
         return Budget::new(limits).run(|| metered(limits, job));
@@ -223,7 +229,8 @@ pub fn spend_bytes(bytes: usize) -> ChargeResult {
     spend(1 + bytes / BYTES_PER_STEP)
 }
 
-/// Grants extra steps, to pay for work that is proportional to the size of the submitted text.
+/// Raises the current budget's step limit by `steps`. Used to allow for work that is proportional
+/// to the size of the submitted text.
 pub fn credit(steps: u64) {
     with_current(|budget| {
         let mut usage = budget.usage();
@@ -231,7 +238,7 @@ pub fn credit(steps: u64) {
     });
 }
 
-/// Grants the extra steps that each resource is entitled to.
+/// Raises the current budget's step limit by `STEPS_PER_RESOURCE`.
 pub fn credit_resource() {
     credit(STEPS_PER_RESOURCE);
 }
@@ -262,7 +269,8 @@ pub fn check_expansion(count: usize) -> ChargeResult {
     })
 }
 
-/// Charges memory that stays allocated until the entry point returns.
+/// Adds `bytes` to the budget's memory usage. The bytes count as allocated until the enclosing
+/// `metered` call returns.
 pub fn retain(bytes: usize) -> ChargeResult {
     charge(|usage, limits| {
         usage.live.bytes = usage.reserve(bytes, limits)?;
@@ -284,7 +292,7 @@ pub fn probe_values_in(text: &str) -> ChargeResult {
     probe(separators * VALUE_BYTES + text.len())
 }
 
-/// Charges memory until the returned guard is dropped.
+/// Counts `bytes` against the budget's memory limit until the returned guard is dropped.
 pub fn hold(bytes: usize) -> Result<MemoryGuard, Exhausted> {
     retain(bytes).map(|()| MemoryGuard(bytes))
 }
@@ -329,7 +337,8 @@ impl Drop for ConditionLevel {
 }
 
 impl Usage {
-    /// Reserves `bytes` more, and returns the new total.
+    /// Checks that `bytes` more fit within the memory limit, and reserves memory for them if
+    /// necessary. Returns the memory in use plus `bytes`.
     fn reserve(&mut self, bytes: usize, limits: &Limits) -> Result<usize, Exhausted> {
         let total = self.live.bytes.saturating_add(bytes);
         let for_resources = self.live.resources.saturating_mul(BYTES_PER_RESOURCE);

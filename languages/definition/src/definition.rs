@@ -50,7 +50,7 @@ pub struct CompiledPatch {
     pub resources: Vec<CompiledResource>,
     /// Sorted names of the removed resources.
     pub removed: Vec<String>,
-    /// The new head, if it changed.
+    /// The new head (the template without its resources), or `None` if the head is unchanged.
     pub head: Option<Head>,
     /// All parameter values, if any changed.
     pub parameters: Option<ParameterValues>,
@@ -96,7 +96,8 @@ pub struct Head {
 
 /// Returns the `language` in the text of a [`Head`], or `None` for a HOT template.
 pub fn head_language(text: &str) -> Option<String> {
-    // The key is the first in the text, so the large heads of templates are never parsed.
+    // If present, `language` is the first key. Checking the prefix avoids parsing the whole head,
+    // which can be large.
     let rest = text.strip_prefix("{\"language\":")?;
     let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
     strings.next()?.ok()

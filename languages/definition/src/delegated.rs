@@ -5,8 +5,8 @@ use serde_json::{Value as Json, json};
 
 use crate::definition::ParameterValues;
 
-/// Name of the hidden parameter that stores the credentials. Cannot collide with the secrets of
-/// declared providers, whose names end with a digest.
+/// Name of the hidden parameter that stores the delegated credentials. The parameters for provider
+/// secrets have the same prefix, but end with a digest, so the names cannot collide.
 pub const NAME: &str = "$provider.delegated";
 /// Key of the credentials in a provider's configuration.
 pub const KEY: &str = "delegated";

@@ -13,9 +13,11 @@ pub struct SourceLayout<'t> {
     pub entries: Vec<SourceEntry<'t>>,
     /// The text after the last entry.
     pub suffix: &'t str,
-    /// The parts of the prefix and the suffix that can affect a resource.
+    /// The sections outside the resource list (in `prefix` and `suffix`) that can affect how a
+    /// resource compiles.
     pub shared: Vec<&'t str>,
-    /// Written before the whitespace that replaces entries, to end the preceding value.
+    /// Text that is inserted where an excerpt omits entries. The marker ends the preceding value,
+    /// so that the whitespace that replaces the entries is not parsed as part of that value.
     pub gap_marker: &'static str,
     /// The length to which an excerpt is padded, for parsers that treat short documents specially.
     pub min_excerpt_bytes: usize,
@@ -35,8 +37,9 @@ pub struct SourceEntry<'t> {
 }
 
 impl SourceLayout<'_> {
-    /// Returns the source with only the entries at the ascending indices `included`, which must
-    /// cover the required entries. All remaining text keeps its line and column.
+    /// Returns a copy of the source that contains only the resources at the indices in `included`.
+    /// The indices must be ascending and include every entry with `is_required`. Omitted resources
+    /// are replaced with whitespace, so the remaining text keeps its line and column numbers.
     pub fn excerpt(&self, included: &[usize]) -> String {
         let mut text = self.prefix.to_owned();
         let mut next = 0;
@@ -57,7 +60,8 @@ impl SourceLayout<'_> {
         text
     }
 
-    /// Returns whether `keys`, which a parser found in an excerpt, are the `included` entries.
+    /// Checks the layout against a parsed excerpt. Returns whether the parsed resource `keys` have
+    /// exactly the names and positions of the entries at the indices in `included`.
     pub fn matches<'k>(
         &self,
         included: &[usize],
@@ -71,7 +75,8 @@ impl SourceLayout<'_> {
 }
 
 fn pad(text: &mut String, byte: &str, count: usize) {
-    /// Copying blocks is faster than pushing bytes, and needs no large temporary string.
+    /// Padding is appended in chunks of this size, which is faster than appending single bytes and
+    /// needs no large temporary string.
     const BLOCK_BYTES: usize = 4096;
     let block = byte.repeat(count.min(BLOCK_BYTES));
     text.reserve(count);
@@ -81,7 +86,8 @@ fn pad(text: &mut String, byte: &str, count: usize) {
     text.push_str(&block[..count % BLOCK_BYTES]);
 }
 
-/// The facts about an omitted resource that other resources can depend on.
+/// Describes a resource that is omitted from an excerpt, in enough detail to compile references to
+/// the resource.
 #[derive(Clone, Copy, Debug)]
 pub enum OmittedResource<'a> {
     /// The resource's condition is false.
@@ -90,8 +96,10 @@ pub enum OmittedResource<'a> {
     Defined(&'a str),
 }
 
-/// Describes the omitted resources to a front end, and learns which resources a later excerpt may
-/// omit. A whole source is an excerpt that omits nothing.
+/// Supports a front end that compiles an excerpt, which is a source with unchanged resources
+/// omitted. The front end uses this trait to look up the omitted resources, and to report which
+/// resources later excerpts may omit. A complete source is treated as an excerpt that omits
+/// nothing.
 pub trait ExcerptContext {
     /// Returns whether any resource is omitted.
     fn is_partial(&self) -> bool;
@@ -102,11 +110,14 @@ pub trait ExcerptContext {
     /// Returns the names of all resources in source order, for spelling suggestions.
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
 
-    /// Reports the parsed resource keys, and the normalized sections that all resources share.
+    /// Receives the names and positions of the parsed resources in `keys`, and the normalized text
+    /// of the sections that affect all resources in `shared`.
     ///
-    /// Called only if a resource's definition depends on no more than the types of other resources.
+    /// The front end calls this method only if every resource can be compiled from its own source,
+    /// the shared sections and the types of the other resources.
     fn start(&self, shared: &str, keys: &mut dyn Iterator<Item = (&str, Position)>);
 
-    /// Reports that the resource at `position` looked up a name that is not among its dependencies.
+    /// Prevents later excerpts from omitting the resource at `position`. Called if compiling the
+    /// resource looked up a name that is not among its dependencies.
     fn pin(&self, position: Position);
 }

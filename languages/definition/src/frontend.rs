@@ -59,10 +59,12 @@ pub trait Evaluator: Send + Sync {
         None
     }
 
-    /// Evaluates a parameter or output of a nested template. Such a body may refer to resources
-    /// that exist only in `inside`; `values` supplies the resources of the stack.
+    /// Evaluates a parameter or output of a nested template. `body` may reference nested templates
+    /// and groups whose definitions are available only in the inspection result `inside`. `values`
+    /// supplies the ids and attributes of the stack's deployed resources.
     ///
     /// # Errors
+    ///
     /// See [`Self::evaluate_partial`].
     fn evaluate_inside(
         &self,
@@ -197,9 +199,9 @@ pub trait Frontend: Evaluator {
         0
     }
 
-    /// Rewrites the body of a nested template or group so that the resource fails with the message
-    /// `why` for as long as its expansion is out of date. Returns `None` for other kinds of
-    /// resource.
+    /// Adds the error message `why` to the body of a nested template or group that could not be
+    /// expanded with its latest property values. The resource fails with that message until its
+    /// contents are up to date. Returns `None` for other kinds of resource.
     fn refusing(&self, _body: &[u8], _why: &str) -> Option<Vec<u8>> {
         None
     }

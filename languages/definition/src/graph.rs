@@ -45,7 +45,8 @@ impl DependencyGraph {
             *self = all;
             return vec![true; pairs.len()];
         }
-        // Every cycle lies within a single strongly connected component.
+        // Adding all pairs would create a cycle. A cycle lies within a single strongly connected
+        // component, so only the pairs within a component need to be checked individually.
         let mut component = vec![0_u32; all.graph.node_count()];
         for (number, members) in (0..).zip(kosaraju_scc(&all.graph)) {
             members.iter().for_each(|at| component[at.index()] = number);

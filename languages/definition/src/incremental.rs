@@ -14,7 +14,8 @@ pub trait CompileIndex: Any + Send + Sync {
 
 /// The result of [`Frontend::compile_incremental`](crate::Frontend::compile_incremental).
 pub struct Incremental {
-    /// The result of a full compilation, except that unchanged resources may be missing.
+    /// The compiled stack. Resources that are unchanged since the earlier compilation may be
+    /// omitted; everything else is the same as after a full compilation.
     pub compiled: Compiled,
     /// The sorted names of the earlier compilation's resources that are no longer declared, or
     /// `None` if `compiled` lists all resources.

@@ -74,7 +74,7 @@ pub struct PatchInput<'a> {
 /// The stored source of a stack.
 #[derive(Clone, Copy)]
 pub struct StoredText<'a> {
-    /// The source of the head.
+    /// The source of the template without its resources.
     pub head: &'a str,
     /// The merged environments.
     pub environment: &'a str,

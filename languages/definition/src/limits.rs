@@ -6,7 +6,7 @@ use std::{fmt, sync::Arc};
 /// never a truncation.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Limits {
-    /// Maximum number of resources in a template. Members are benchmarked with a stack of this
+    /// Maximum number of resources in a template. The cluster is benchmarked with a stack of this
     /// size.
     pub resources: usize,
     /// Maximum size of a source document in bytes. Also bounds the size of its syntax tree.

@@ -18,7 +18,8 @@ pub fn sort_topologically(
     match build_graph(resources, &by_name).order() {
         Ok(ranks) => {
             let mut order: Vec<usize> = ranks.into_iter().map(|rank| by_name[rank]).collect();
-            // Resources without a definition have no edges, so the graph does not sort them last.
+            // Move the resources without a definition to the end. The topological order does not
+            // put them there, because they have no dependencies.
             order.sort_by_key(|at| resources[*at].definition.is_none());
             permute(resources, &order);
             Ok(())
@@ -67,9 +68,9 @@ pub fn build_graph(resources: &[CompiledResource], by_name: &[usize]) -> Depende
         };
         let mut last = None;
         for name in dependency_names(definition) {
-            // References to the same resource are adjacent, so skip repeats. If a dependency is not
-            // in the list, either its error was already reported or it is a stored resource outside
-            // the patch.
+            // Skip duplicate edges; references to the same resource are adjacent. Also skip a
+            // dependency that is not in `resources`. Such a name was either reported as an error
+            // already, or belongs to a stored resource that the patch does not touch.
             if last != Some(name)
                 && let Some(needed) = ranks.get(name)
             {

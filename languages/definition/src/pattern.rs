@@ -25,9 +25,10 @@ const MAX_COMPILED_BYTES: usize = 1 << 20;
 const MAX_INSTRUCTIONS: usize = 20_000;
 /// Bytes of memory charged for a backtracking pattern, per byte of its source.
 const BACKTRACKING_BYTES: usize = 16 << 10;
-/// Steps charged for a backtracking match, per byte of input.
+/// Cost of matching a backtracking pattern, in steps of the work budget per byte of input.
 const BACKTRACKING_STEPS: usize = 16;
-/// Maximum length of a pattern with its repetitions written out, for matching with counters.
+/// Size limit for a pattern whose repetitions are matched with a loop counter. The size is measured
+/// as if each repetition were expanded, so `a{3}` counts as `aaa`.
 const MAX_UNROLLED_BYTES: usize = 1 << 20;
 
 /// Compiles an unanchored pattern without look-around or back-references. Also returns the number
@@ -92,8 +93,9 @@ impl Pattern {
 
     fn new(pattern: &str) -> Result<Self, String> {
         Self::translated(&translate_python(pattern, Repetitions::Unrolled)).or_else(|error| {
-            // An automaton for `\w{1,255}` exceeds the size limit, because it holds 255 copies of
-            // a large Unicode class.
+            // Retry with repetitions that are counted at match time. The first attempt exceeds the
+            // size limit for a pattern such as `\w{1,255}`, whose automaton holds 255 copies of a
+            // large Unicode class.
             let counted = translate_python(pattern, Repetitions::Counted);
             match cost::unrolled_length(pattern) <= MAX_UNROLLED_BYTES {
                 true => Self::translated(&counted).map_err(|_| error),
@@ -104,8 +106,8 @@ impl Pattern {
 
     fn translated(pattern: &str) -> Result<Self, String> {
         let whole = format!("^(?:{pattern})$");
-        // Also compile the pattern unwrapped, because `a)|(?:b` would become valid inside the
-        // wrapping group.
+        // Validate the original pattern first. Wrapping it in `^(?:…)$` could hide a syntax error,
+        // such as the unbalanced parentheses in `a)|(?:b`.
         let linear = match Linear::compile(pattern)? {
             Ok(_) => Linear::compile(&whole)?,
             invalid => invalid,

@@ -97,11 +97,11 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// The collector buffers this many times more problems than it lists, so that the earliest ones can
-/// be chosen after sorting by position.
+/// The collector stores up to this multiple of the number of problems that are shown. Problems are
+/// not found in source order, so the surplus lets the collector sort them and show the earliest.
 const BUFFERED_PER_LISTED: usize = 10;
-/// Limits the number of spelling suggestions, as a multiple of the number of listed problems.
-/// Finding a suggestion can take several milliseconds.
+/// Spelling suggestions are computed for at most this many times the number of problems that can be
+/// shown. Finding a suggestion can take several milliseconds.
 const SUGGESTED_PER_LISTED: usize = 2;
 /// Maximum number of candidates compared for a suggestion. The search is linear, and a stack can
 /// have 10^6 names.
@@ -141,7 +141,8 @@ pub struct SourceId(usize);
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Reported;
 
-/// The state of a [`Collector`] before an operation whose errors may be withdrawn.
+/// A position in a [`Collector`]'s list of problems. The errors reported after this position can be
+/// removed again with `withdraw`.
 #[derive(Clone, Copy, Debug)]
 pub struct Checkpoint {
     buffered: usize,
@@ -217,8 +218,9 @@ impl Collector {
         }
     }
 
-    /// Removes and returns the errors reported after `since`, provided that there are exactly
-    /// `count` of them. Otherwise, or if the budget is exhausted, all errors remain.
+    /// Removes and returns the errors reported after `since`, so that the caller can downgrade them
+    /// or report them later. `count` is the number of errors that the caller expects. Removes
+    /// nothing if the actual number differs or the budget is exhausted.
     pub fn withdraw(&mut self, since: Checkpoint, count: usize) -> Vec<WithdrawnError> {
         if count == 0 || self.errors() != since.errors + count || budget::exhausted().is_some() {
             return Vec::new();
@@ -229,19 +231,21 @@ impl Collector {
         let errors = errors.map(|(source, problem)| WithdrawnError { source, problem });
         let errors: Vec<_> = errors.collect();
         if errors.is_empty() {
-            // The buffer was full, so the caller has nothing to report later.
+            // The errors were counted but not stored, because the buffer was full. The caller
+            // cannot report them later, so they must still count as errors.
             self.errors += count;
         }
         errors
     }
 
-    /// Reports a withdrawn error again.
+    /// Adds an error that `withdraw` removed back to the collector.
     pub fn restore(&mut self, error: &WithdrawnError) -> Reported {
         self.push_withdrawn(error, error.problem.message.clone(), Severity::Error);
         Reported
     }
 
-    /// Reports a withdrawn error as a warning that also states the `consequence`.
+    /// Turns an error that `withdraw` removed into a warning, and appends `consequence` to its
+    /// message.
     pub fn downgrade(&mut self, error: &WithdrawnError, consequence: &str) {
         let text = format!("{}; {consequence}", error.problem.message);
         self.push_withdrawn(error, text, Severity::Warning);
@@ -428,10 +432,12 @@ impl Collector {
             .into_iter()
             .map(|(_, problem)| problem)
             .collect();
-        // A template that is used by many resources reports each problem many times.
+        // Remove duplicates. A problem in a nested template is reported once for every resource
+        // that uses the template.
         list.dedup_by(|next, first| {
             next.within.clone_from(&first.within);
-            // An error also replaces the warning that it was downgraded to earlier.
+            // The same problem may have been reported both as an error and, through `downgrade`, as
+            // a warning. Keep only the error.
             let is_downgraded = (first.severity, next.severity)
                 == (Severity::Error, Severity::Warning)
                 && (&next.source, &next.path) == (&first.source, &first.path)
@@ -498,8 +504,8 @@ fn to_half_width(c: char) -> char {
 /// least the suggestion threshold. Type names are compared segment by segment and get the lowest
 /// score, so that `OS::Heat::Stack` does not suggest `OS::Heat::None`.
 fn similarity(word: &str, candidate: &str) -> f64 {
-    /// Minimum length for the single-typo rule. Shorter words are within one edit of too many
-    /// candidates.
+    /// Minimum length of a word for which every candidate within a single edit counts as similar.
+    /// Shorter words would match too many candidates.
     const MIN_LENGTH: usize = 3;
     if let (Some((family, word)), Some((other, candidate))) =
         (word.rsplit_once("::"), candidate.rsplit_once("::"))

@@ -149,7 +149,8 @@ impl fmt::Display for ProblemCode {
 pub struct ProblemMessage {
     /// The specific code, if any. Otherwise a generic code is derived from the field's path.
     pub code: Option<ProblemCode>,
-    /// Named values. An argument must never reveal more than `text` does.
+    /// The values that the message mentions, by name. An argument must not reveal data that `text`
+    /// omits or masks.
     pub arguments: BTreeMap<String, String>,
     /// The human-readable message.
     pub text: String,

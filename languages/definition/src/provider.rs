@@ -25,8 +25,8 @@ pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
 /// The keys that are stored with a provider's secrets, but are not secret and never reach a plugin.
 pub const RESERVED_KEYS: [&str; 3] = [PLUGIN_KEY, DIRECTORY_KEY, DESTROY_PROVISIONERS_KEY];
 
-/// Key of the encoded secret expressions among a provider's secrets, for
-/// [`crate::Evaluator::evaluate_output`].
+/// The key in a provider's secrets that holds the secret settings that reference resources. The
+/// value is encoded for [`crate::Evaluator::evaluate_output`].
 pub const COMPUTED_KEY: &str = "$computed";
 
 /// The hidden parameter that marks a stack whose providers may read resources.
@@ -35,7 +35,8 @@ pub const COMPUTED_MARKER: &str = "$computed_providers";
 /// Prefix of the type names of Terraform data sources.
 pub const DATA_SOURCE_PREFIX: &str = "data.";
 
-/// JSON pointers to the keys by which common providers select the location of their objects.
+/// JSON pointers to the settings that tell common providers where to create objects, such as an
+/// account or an endpoint.
 pub const LOCATION_POINTERS: [&str; 16] = [
     "/account_id",
     "/address",
@@ -55,12 +56,14 @@ pub const LOCATION_POINTERS: [&str; 16] = [
     "/url",
 ];
 
-/// Returns whether the value at `pointer` in a configuration selects a location.
+/// Returns whether the setting at `pointer` in a provider configuration determines where objects
+/// are located. See `LOCATION_POINTERS`.
 pub fn is_location(pointer: &str) -> bool {
     LOCATION_POINTERS.contains(&pointer)
 }
 
-/// Returns whether one of two JSON pointers selects a value that contains the other.
+/// Returns whether two JSON pointers are equal or either is an ancestor of the other, as with `/a`
+/// and `/a/b`.
 pub fn overlaps(one: &str, other: &str) -> bool {
     let contains = |outer: &str, inner: &str| {
         (inner.strip_prefix(outer)).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
@@ -99,8 +102,9 @@ impl ProviderConfig {
         }))
     }
 
-    /// Returns the encoded public expressions, for [`crate::Evaluator::evaluate_output`]. Returns
-    /// `None` only if no part of the configuration, public or secret, reads a resource.
+    /// Returns the non-secret settings that reference resources, encoded for
+    /// [`crate::Evaluator::evaluate_output`]. Returns `Some` whenever any setting references a
+    /// resource, even if all such settings are secret.
     pub fn computed(&self) -> Option<&[u8]> {
         self.computed.as_deref()
     }
@@ -156,7 +160,8 @@ pub fn selected_plugin<'a>(values: &'a ParameterValues, source: &str) -> Option<
         let of = plugin.get("source").and_then(Json::as_str);
         of.is_some_and(|of| short_address(of) == source)
     };
-    // Prefer current declarations over secrets retained from earlier revisions.
+    // The secrets retained from earlier revisions may name a plugin too. Prefer the plugin of a
+    // provider that is currently declared.
     let found = plugins
         .filter(matches_source)
         .min_by_key(|(is_retained, _)| *is_retained);
@@ -170,10 +175,11 @@ pub fn short_address(source: &str) -> String {
     short.unwrap_or(source)
 }
 
-/// Retains the provider secrets of earlier revisions, which are needed to delete the objects
-/// created with them. A retained secret is marked as `given`.
+/// Copies the provider secrets of earlier revisions from `before` to `values`, because old objects
+/// may need these secrets to be deleted. The `given` flag distinguishes such a retained secret from
+/// a currently declared secret.
 ///
-/// `all_current` means that every existing object matches the previous declaration, so secrets
+/// `all_current` means that every existing object matches the previous revision, so secrets
 /// retained from older revisions can be dropped.
 pub fn keep_provider_secrets(
     values: &mut ParameterValues,
@@ -186,8 +192,8 @@ pub fn keep_provider_secrets(
             .filter(|(_, value)| !value.given)
             .map(|(name, _)| name)
     }
-    // Resubmitting the same declaration must not change the values, so drop secrets only if the
-    // declared set changes.
+    // Drop the secrets retained from earlier revisions only if the set of declared secrets changes
+    // too. Otherwise, resubmitting an identical template would change the stack's parameter values.
     let drop_retained = all_current && !declared(values).eq(declared(before));
     let earlier = before.iter().filter(|(name, _)| name.starts_with(PREFIX));
     for (name, value) in earlier.filter(|(_, value)| !(drop_retained && value.given)) {

@@ -37,7 +37,8 @@ pub trait Catalog {
         None
     }
 
-    /// Returns the context of the source if the caller compiles [excerpts](crate::excerpt).
+    /// Returns access to the resources omitted from the source, if the caller compiles
+    /// [excerpts](crate::excerpt) (sources without their unchanged resources).
     fn excerpt(&self) -> Option<&dyn ExcerptContext> {
         None
     }
@@ -100,9 +101,10 @@ pub struct TypeSchema {
 pub struct ComesAfter {
     /// The type of the dependency.
     pub type_name: String,
-    /// The property path in the dependent resource.
+    /// The path of the property to compare in the dependent resource, whose type declares this
+    /// rule.
     pub own: String,
-    /// The property path in the dependency.
+    /// The path of the property to compare in the resource that would become the dependency.
     pub others: String,
 }
 
@@ -262,7 +264,8 @@ pub enum Constraint {
     Modulo {
         /// The interval between allowed numbers.
         step: i64,
-        /// The offset from the multiples of `step`.
+        /// Shifts the allowed numbers. For example, a step of 2 with an offset of 1 allows the odd
+        /// numbers.
         offset: i64,
     },
     /// The value, or each item of a list, must be among these values.

@@ -1,8 +1,9 @@
-//! The outputs that a stack reads from other stacks, which are called its sources.
+//! Lets a stack (the *reader*) use the outputs of other stacks (its *sources*).
 //!
-//! A front end folds these outputs into definitions as constants. The values that were used are
-//! also recorded in the reader's hidden parameters. The record shows whether the reader is out of
-//! date, and supplies the values when the cluster recompiles the reader without a caller.
+//! The compiler inserts these outputs into the reader's definitions as constants, and records the
+//! used values in the reader's hidden parameters. Comparing this record with a source's current
+//! outputs shows whether the reader is out of date. The record also supplies the values when the
+//! cluster recompiles the reader on its own, without a user's request.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,18 +12,18 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::definition::{ParameterValue, ParameterValues};
 
-/// Prefix of the hidden parameter that records a source, without the values of sensitive outputs.
-/// The suffix is the reference by which the reader names the source.
+/// Prefix of the hidden parameter that records the outputs read from another stack, except for
+/// sensitive values. The rest of the name is that stack's reference, as given by the reading stack.
 pub const RECORD_PREFIX: &str = "$stack_outputs.";
 
-/// Prefix of the hidden parameter that holds the values of a source's sensitive outputs. Responses
-/// are redacted with these values, as with any hidden parameter.
+/// Prefix of the hidden parameter that holds the sensitive outputs read from another stack. As with
+/// any hidden parameter, these values are masked wherever they occur in a response.
 const SECRETS_PREFIX: &str = "$stack_secrets.";
 
 /// Name of the hidden parameter that identifies the Terraform state which the stack replaces.
 pub const BACKEND: &str = "$backend";
 
-/// Returns whether the parameter `name` belongs to the record of a source.
+/// Returns whether `name` is a hidden parameter that stores outputs read from another stack.
 pub fn is_record(name: &str) -> bool {
     name.starts_with(RECORD_PREFIX) || name.starts_with(SECRETS_PREFIX)
 }
@@ -30,11 +31,12 @@ pub fn is_record(name: &str) -> bool {
 /// The outputs of a source, by name.
 pub type SourceOutputs = BTreeMap<String, SourceOutput>;
 
-/// An output of a source, as the caller may see it.
+/// An output of another stack: either the value, or the reason why the user cannot read it.
 #[derive(Clone, Debug, PartialEq)]
 pub enum SourceOutput {
     Known(OutputValue),
-    /// The output is sensitive, and the caller may not read the source's secrets.
+    /// The output is sensitive, and the user is not allowed to read the secrets of the stack that
+    /// provides the output.
     Withheld,
     /// The output has no value at the moment, for the given reason.
     Unavailable(String),
@@ -44,12 +46,14 @@ pub enum SourceOutput {
 #[derive(Clone, Debug, PartialEq)]
 pub struct OutputValue {
     pub value: Json,
-    /// The type as in a Terraform state file, or null for the output of a template.
+    /// The output's type, in the JSON notation of Terraform state files. Null if the output comes
+    /// from a HOT template.
     pub ty: Json,
     pub is_sensitive: bool,
 }
 
-/// A source, and the outputs that the reader has used so far.
+/// Another stack whose outputs the stack being compiled can read. Tracks which outputs have been
+/// used so far.
 #[derive(Debug)]
 pub struct SourceStack {
     pub namespace: String,
@@ -57,7 +61,8 @@ pub struct SourceStack {
     pub id: u64,
     outputs: SourceOutputs,
     used: RefCell<BTreeSet<String>>,
-    /// Whether the reader uses the outputs as a whole, so that a new output is a change too.
+    /// Whether the reading stack uses the whole map of outputs. If so, an added output also counts
+    /// as a change.
     uses_all: Cell<bool>,
 }
 
@@ -123,14 +128,16 @@ impl SourceStack {
         }))
     }
 
-    /// Returns whether the comparison in [`Self::changes`] needs the output `name`.
+    /// Returns whether the reading stack uses the output `name`, individually or as part of all
+    /// outputs. [`Self::changes`] compares only such outputs.
     pub fn is_used(&self, name: &str) -> bool {
         self.uses_all.get() || self.used.borrow().contains(name)
     }
 
-    /// Compares the used outputs with the source's `current` outputs. Returns `None` if they agree,
-    /// or else the names of the changed outputs. Added outputs are not named, because the reader's
-    /// viewers may have no access to the source. An unavailable output counts as unchanged.
+    /// Compares the outputs that were read with the source stack's `current` outputs. Returns
+    /// `None` if nothing changed, or else the names of the changed outputs. The list omits added
+    /// outputs, because users who can view the reading stack may have no access to the source
+    /// stack. An unavailable output counts as unchanged.
     pub fn changes(&self, current: &SourceOutputs) -> Option<Vec<String>> {
         let is_changed = |name: &&String| {
             let pair = (self.outputs.get(*name), current.get(*name));
@@ -208,7 +215,8 @@ impl SourceStack {
     }
 }
 
-/// Returns the value and the type, or `None` if they are not known. A missing output equals null.
+/// Returns the value and type of an output, for detecting changes. Returns `None` if the output is
+/// withheld or unavailable. A missing output is treated as null.
 fn comparable(output: Option<&SourceOutput>) -> Option<(&Json, &Json)> {
     match output {
         Some(SourceOutput::Known(it)) if !it.value.is_null() => Some((&it.value, &it.ty)),

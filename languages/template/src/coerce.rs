@@ -79,7 +79,8 @@ impl Coercer {
             return Value::Null;
         };
         let value = match (&value, schema.single_item_schema(), &schema.nested) {
-            // Do not wrap the map in a list, because paths into the value must stay valid.
+            // A single map is accepted in place of a list of maps. Validate the map as an item, but
+            // do not wrap it in a list, which would invalidate paths into the value.
             (Value::Map(_), Some(item), _) => self.coerce(value, item, secret),
             (_, _, Some(nested)) => self.coerce_children(value, nested, secret),
             (_, _, None) => value,

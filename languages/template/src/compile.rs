@@ -103,7 +103,8 @@ fn compile_into(
     collector: &mut Collector,
 ) -> Option<Compiled> {
     let source = collector.source(input.template.name);
-    // A document has fewer nodes than bytes, so this credit covers the cost of parsing.
+    // Raise the step limit by a step per byte of the template. That is enough to parse the
+    // template, which has fewer nodes than bytes.
     budget::credit(input.template.text.len() as u64);
     let tree = read(input.template.text, source, input.limits, collector);
     let errors_before = collector.errors();
@@ -154,7 +155,8 @@ fn compile_into(
             former_names: Some(&former_names),
         },
     };
-    // Renames and computed provider configurations are resolved against all resources.
+    // Disable incremental compilation. Resolving a `moved` section, or a provider configuration
+    // that reads resources, requires the full list of resources.
     if sections.moved.is_some() || providers.may_read_resources {
         blocks.reject_all();
     }
@@ -251,7 +253,8 @@ fn compile_into(
     if !rules.is_empty() {
         match implicit::add(&mut resources, &rules, input.limits) {
             Ok(0) => blocks.record_implicit(&resources, &rules),
-            // The choice of the dependencies to omit requires the whole graph.
+            // Some implicit dependencies were omitted. Choosing which to omit requires the whole
+            // dependency graph, so no block may be skipped.
             Ok(_) => blocks.reject_all(),
             Err(exceeded) => {
                 let position = positions[exceeded.resource];
@@ -452,7 +455,8 @@ impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
             neighbourhood.finish_resource(outline.position(), expanded.resources.last());
             compiler.charged(budget::spend(0), outline.entry)?;
         }
-        // Heat checks the attributes of nested templates only when it creates the stack.
+        // An output that reads an unknown attribute of a nested template is an error only in a new
+        // stack. Heat likewise checks these attributes on create, but not on update.
         let is_new = compiler.context.previous.is_none();
         let is_fatal = |problem: &Problem| is_new && problem.code == ProblemCode::UnknownName;
         let mut outputs = self.outputs(scope, compiler.collector, uses, &is_fatal);

@@ -79,7 +79,8 @@ pub(crate) fn describe_violation(
     }
 }
 
-/// Adds the constraint's kind and operands to the message's arguments.
+/// Adds machine-readable details of `constraint` to `message`: the kind, such as `length`, and its
+/// settings, such as `min` and `max`.
 fn with_rule(message: ProblemMessage, constraint: &Constraint) -> ProblemMessage {
     match constraint {
         Constraint::Length { min, max } => message
@@ -169,7 +170,8 @@ fn is_allowed(value: &Value, allowed: &[serde_json::Value]) -> bool {
     value.is_pending()
         || allowed.iter().any(|candidate| {
             let candidate = Value::from_json(candidate);
-            // An exhausted budget ends the search here, and the caller reports the error.
+            // If the budget is exhausted, return `true` to stop the search. The caller reports the
+            // exhausted budget as an error.
             budget::spend_bytes(candidate.weight()).is_err()
                 || python_eq(value, &candidate)
                 || match (value, &candidate) {
@@ -178,8 +180,9 @@ fn is_allowed(value: &Value, allowed: &[serde_json::Value]) -> bool {
                     (Value::Number(_), Value::Text(text)) => parse_number(text)
                         .is_some_and(|number| python_eq(value, &Value::Number(number))),
                     (Value::Bool(flag), Value::Text(text)) => parse_bool(text) == Some(*flag),
-                    // An unquoted `yes` is a boolean in the allowed list, but becomes `True` as a
-                    // string value.
+                    // YAML parses an unquoted `yes` as a boolean. The allowed list keeps the
+                    // boolean, whereas a string value converts it to `True`, so the two forms must
+                    // match.
                     (Value::Text(text), Value::Bool(flag)) => {
                         *text == if *flag { "True" } else { "False" }
                     }

@@ -148,8 +148,9 @@ impl Environment {
         }
     }
 
-    /// Removes the undeclared parameters that Heat ignores, with a warning. Heat checks the names
-    /// of only one source: the explicit values or, without those, the first environment.
+    /// Removes the values of undeclared parameters with a warning, in the cases where Heat ignores
+    /// them. Heat rejects unknown names only among the explicitly passed values or, if none were
+    /// passed, in the first environment. Those values are kept, so that they cause an error later.
     pub(crate) fn remove_undeclared(
         &mut self,
         declared: &[Declaration],
@@ -195,8 +196,8 @@ impl Environment {
                 true => &mut self.defaults,
                 false => &mut self.parameters,
             };
-            // An explicit parameter value has no position, and is never merged with environment
-            // values.
+            // Merge only values that come from environment files. A value that the caller passed
+            // explicitly has no source position, and is left unchanged.
             let Some((later, position)) = target
                 .get_mut(name)
                 .and_then(|later| later.position.map(|position| (later, position)))
@@ -321,7 +322,8 @@ fn write_json_value(json: &Json, out: &mut String) {
 fn report_other_section(section: Entry<'_>, reporter: &mut Reporter<'_>) {
     let name = section.name();
     match IGNORED_SECTIONS.iter().find(|(known, _)| *known == name) {
-        // Exported environments contain every section, so an empty section is no mistake.
+        // Do not warn about an ignored section that is empty. Exported environments list every
+        // section, even if unused.
         Some(_) if is_empty(section.value) => {}
         Some((_, reason)) => {
             reporter.warning(

@@ -13,8 +13,9 @@ use crate::function::{self, Function};
 /// Runs an evaluation and charges its work to the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
     budget::metered(&Limits::default(), || {
-        // A preview evaluates all definitions of a stack under one budget, so each top-level
-        // evaluation is granted extra steps. Nested evaluations started by a `Lookup` get none.
+        // Raise the step limit for each top-level evaluation, because a preview evaluates all
+        // definitions of a stack under a single budget. Evaluations that a `Lookup` starts from
+        // within another evaluation do not raise the limit.
         if budget::depth() == 1 {
             budget::credit_resource();
         }
@@ -136,8 +137,8 @@ impl<'a> Evaluation<'a> {
             Value::Map(entries) => self.entries(entries).map(Value::Map),
             Value::Sensitive(inner) => Ok(self.value(*inner)?.marked(true)),
             Value::Call(call) => {
-                // Report errors at the call itself. A path into the arguments would not match the
-                // user's source.
+                // Restore the path after evaluating the arguments, so that errors point to the call
+                // itself. A path into the compiled arguments would not match the user's source.
                 let length = self.path.len();
                 let arguments = self.value(call.arguments)?;
                 self.path.truncate(length);

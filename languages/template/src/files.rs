@@ -45,7 +45,8 @@ fn files_in(
     let source = collector.source(text.name);
     let mut found = Vec::new();
     match tree {
-        // The compiler reports blank documents.
+        // A blank document includes no files. Ignore the parse error here, because the compiler
+        // reports it later.
         Err(_) if is_blank(text.text) => {}
         Err(error) => {
             collector.error(source, error.position, String::new(), error.message);
@@ -164,7 +165,8 @@ pub(crate) fn find<'f>(
     path: &str,
 ) -> Option<(&'f String, &'f Arc<[u8]>)> {
     let found = files.get_key_value(&resolve_path(folder, path));
-    // The client may have resolved the paths already.
+    // Fall back to `path` as written, because the client may already have resolved it against the
+    // folder.
     found.or_else(|| files.get_key_value(path))
 }
 

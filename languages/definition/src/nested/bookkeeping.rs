@@ -8,12 +8,13 @@ use super::{REJECTED_PREFIX, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFI
 use crate::definition::{ParameterValue, ParameterValues};
 use crate::value::Value;
 
-/// The key under which a map of resolved properties lists those that are sensitive.
+/// A reserved key in a map of resolved properties. Its value lists the names of the sensitive
+/// properties in that map.
 const SENSITIVE: &str = "$sensitive";
 
-/// Records which of the resolved properties in `known` are sensitive, so that they stay masked when
-/// the stack is recompiled with them. `pointers` holds JSON pointers to the sensitive properties of
-/// the helper resource that resolved them.
+/// Adds a list of the sensitive properties to `known`, the map of resolved properties, so that they
+/// stay masked when the stack is recompiled. `pointers` identifies the sensitive values. These JSON
+/// pointers are relative to the properties of the helper resource that produced `known`.
 pub fn mark_sensitive_properties(mut known: Json, pointers: &[String]) -> Json {
     let Some(properties) = known.as_object_mut() else {
         return known;
@@ -37,7 +38,8 @@ pub fn is_sensitive(known: &Json, name: &str) -> bool {
     names.is_some_and(|names| names.iter().any(|it| it == name))
 }
 
-/// Converts resolved properties to a value in which the sensitive ones are marked.
+/// Converts the stored values of deferred properties to a `Value`. Each property that is listed
+/// under the `$sensitive` key gets a sensitivity mark, and the key itself is removed.
 pub fn with_marks(known: &Json) -> Value {
     let Some(properties) = known.as_object() else {
         return Value::from_json(known);
@@ -57,8 +59,9 @@ fn has_same_values(one: &Json, other: &Json) -> bool {
     with_marks(one).to_json() == with_marks(other).to_json()
 }
 
-/// Stores the deferred properties that the helper `resource` has resolved. Returns whether the
-/// values changed. Values that are already in use or were rejected are ignored.
+/// Stores `known`, the evaluated deferred properties of a nested template or group, for the next
+/// compilation. `resource` names the generated resource that evaluated the properties. Returns
+/// `false` and stores nothing if the same properties are already in use or were rejected.
 pub fn store_resolved(values: &mut ParameterValues, resource: &str, known: Json) -> bool {
     let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) else {
         return false;
@@ -84,7 +87,8 @@ pub fn store_resolved(values: &mut ParameterValues, resource: &str, known: Json)
     true
 }
 
-/// Records that the values resolved by the helper `resource` were rejected for `reason`.
+/// Records that a nested template or group cannot be expanded with the deferred property values in
+/// `known`, for `reason`. `resource` names the generated resource that evaluated the values.
 pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json, reason: &str) {
     if let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) {
         let value = ParameterValue {
@@ -96,8 +100,9 @@ pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json
     }
 }
 
-/// Records in the rollback target's `values` that the deferred properties of the failed revision
-/// (`now`) were rejected. Returns the paths of the affected nested templates and groups.
+/// Prevents a rollback from retrying the deferred property values of the failed revision, by
+/// marking them as rejected. `now` holds the parameters of the failed revision, and `values` those
+/// of the revision being restored. Returns the paths of the affected nested templates and groups.
 pub fn reject_on_rollback(
     values: &mut ParameterValues,
     now: &ParameterValues,
@@ -128,7 +133,8 @@ pub fn reject_on_rollback(
     rejected.into_iter().map(reject).collect()
 }
 
-/// Clears all rejections of deferred properties, because a new submission may have fixed the cause.
+/// Forgets which values of deferred properties were rejected, so that the values are tried again. A
+/// newly submitted template may have fixed the cause.
 pub fn clear_rejections(values: &mut ParameterValues) {
     values.retain(|name, _| !name.starts_with(REJECTED_PREFIX));
 }

@@ -22,8 +22,9 @@ pub enum MemberHealth {
 /// The identifiers that `removal_policies` can use to refer to the members of a deployed group.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberReferences {
-    /// Maps each identifier to a member name. An identifier is a `refs_map` value, a physical id or
-    /// a path.
+    /// Maps each value by which `removal_policies` can refer to a member to that member's name.
+    /// Such a value is an entry of the group's `refs_map` attribute, a physical id or a resource
+    /// path.
     pub members: BTreeMap<String, String>,
     /// The entries of `removal_policies` in the deployed revision.
     pub listed: BTreeSet<String>,
@@ -42,14 +43,14 @@ pub trait DeployedGroups {
     /// numbering.
     fn allows_gaps(&self) -> bool;
 
-    /// Returns whether all members of the cluster support group members that are not named by a
-    /// number: those of deployment groups, and those of scaling groups with unique names.
+    /// Returns whether every server in the cluster supports non-numeric names for group members.
+    /// Deployment groups need such names, as do scaling groups with unique member names.
     fn allows_names(&self) -> bool {
         false
     }
 
-    /// Returns whether new groups get the form that Heat's clients expect: unique member names in
-    /// a scaling group, and a member per server in a deployment group.
+    /// Returns whether new groups follow the conventions that Heat's clients expect: scaling groups
+    /// give their members unique names, and deployment groups have a member resource per server.
     fn uses_heat_form(&self) -> bool {
         false
     }

@@ -22,6 +22,7 @@ pub struct NestedView {
     pub members: Vec<CompiledOutput>,
     /// The entries of each group's `removal_policies`, by path. Only set for [`ALL_GROUPS`].
     pub removal_entries: BTreeMap<String, BTreeSet<String>>,
-    /// The bodies of the stack's nested templates and groups, by resource name.
+    /// The encoded definitions of the `Anneal::Nested` resources, which represent the stack's
+    /// nested templates and groups, by resource name.
     pub composites: BTreeMap<String, Vec<u8>>,
 }

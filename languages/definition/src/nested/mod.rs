@@ -30,8 +30,9 @@ pub use scale::{
 /// Name of the hidden parameter that marks a stack as containing nested templates or groups.
 pub const NESTED: &str = "$nested";
 
-/// The value of [`NESTED`] if the Heat API added the stack's first nested template or group. Groups
-/// that an automatic expansion creates in such a stack get Heat's form.
+/// The value of [`NESTED`] if the stack's first nested template or group was submitted through the
+/// Heat API. When the cluster later recompiles such a stack on its own, any new groups also follow
+/// Heat's conventions.
 pub const HEAT_FORM: &str = "heat";
 
 /// Prefix of the hidden parameters that store the state of groups.
@@ -45,19 +46,21 @@ pub const GROUP_STATE_PREFIX: &str = "$group.";
 /// exactly this name.
 pub const RESOLVED_PREFIX: &str = "$known.";
 
-/// Suffix of the helper resources that resolve deferred properties. User-defined names cannot
-/// contain `/`, so they cannot collide.
+/// Name suffix of a resolver: a generated resource that evaluates the deferred properties of a
+/// nested template or group. User-defined names cannot contain `/`, so the name cannot collide with
+/// theirs.
 pub const RESOLVER_SUFFIX: &str = "//known";
 
 /// Suffix of the helper resource that completes when a group's rolling update has finished. The
 /// state machine recognizes the same suffix, and deletes removed members only afterwards.
 pub const ROLLOUT_SUFFIX: &str = "//rollout";
 
-/// The key that is set in the fragment of a member that a rolling update has added.
+/// The key in a group member's stored source that marks the member as added by a rolling update.
 pub const ADDED_BY_ROLLOUT: &str = "added_by_rollout";
 
-/// The resource type that scales a group when signalled. Resources of this type are also recorded
-/// as using the parameter [`RESOLVED_PREFIX`].
+/// The resource type that scales a group when signalled. The compiler lists such resources as users
+/// of the parameter [`RESOLVED_PREFIX`], which is how the dispatcher finds the resources that can
+/// change a stack's contents.
 pub const SCALING_POLICY: &str = "OS::Heat::ScalingPolicy";
 
 /// Returns whether `type_name` is [`SCALING_POLICY`] or its CloudFormation variant.
@@ -72,11 +75,12 @@ pub fn is_scaling_policy(type_name: &str) -> bool {
 /// scaling policy.
 pub const LAST_SIGNAL_PREFIX: &str = "$scaled.";
 
-/// Prefix of the hidden parameters that store rejected deferred properties and the reason for the
-/// rejection.
+/// Prefix of the hidden parameters that record a failed expansion of a nested template or group:
+/// the values of the deferred properties that were tried, and why the values were rejected.
 pub const REJECTED_PREFIX: &str = "$refused.";
 
-/// The attribute in which a helper resource reports the resolved properties.
+/// The attribute of a generated resolver resource (see `RESOLVER_SUFFIX`) that holds the evaluated
+/// values of the deferred properties.
 pub const RESOLVED_ATTRIBUTE: &str = "known";
 
 /// Returns whether `name` is the path of a resource inside a nested template or group.

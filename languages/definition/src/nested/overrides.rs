@@ -5,15 +5,17 @@ use serde_json::{Map, Value as Json};
 
 use crate::definition::{ParameterValue, ParameterValues};
 
-/// Prefix of the hidden parameters that store the overrides of nested templates and groups.
+/// Prefix of the hidden parameters that store overrides. An override is a change that a client has
+/// made directly to a nested template or group, without editing the parent template.
 pub const OVERRIDE_PREFIX: &str = "$override.";
 
-/// The key under which an override of a scaling group stores the digest of the member definition.
-/// Such an override lasts until the definition changes, instead of until the parent's next update.
+/// The key under which a scaling group's override stores a digest of the member definition that the
+/// override is based on. Other overrides are cleared when the parent stack is updated, but an
+/// override with this key lasts until the member definition changes.
 pub const OVERRIDE_BASE: &str = "base";
 
-/// The depth at which a newer override replaces values instead of merging them, as in
-/// `members.NAME.properties.PROPERTY`.
+/// Number of map levels below `members` that are merged when two overrides are combined. A value at
+/// `members.NAME.properties.PROPERTY` is replaced as a whole.
 const MEMBER_DEPTH: usize = 3;
 
 /// Returns the name of the file that holds the overriding template of the nested stack at `path`.
@@ -22,8 +24,9 @@ pub fn override_file(path: &str) -> String {
     format!("nested-update.{flat}.yaml")
 }
 
-/// Adds `change` to the override of the nested stack at `path`. This counts as an update of the
-/// parent for the stacks nested below `path`.
+/// Merges `change` into the stored override of the nested stack at `path`. For the stacks nested
+/// further below, this is an update of their parent, so their overrides are cleared as in
+/// `clear_overrides`.
 pub fn store_override(values: &mut ParameterValues, path: &str, change: Map<String, Json>) {
     let name = format!("{OVERRIDE_PREFIX}{path}");
     clear_with_prefix(values, &format!("{name}/"));
@@ -42,7 +45,8 @@ pub fn store_override(values: &mut ParameterValues, path: &str, change: Map<Stri
     }
 }
 
-/// Removes the overrides that end when the root stack is updated.
+/// Discards the changes that clients have made directly to nested stacks, for an update of the root
+/// stack. Overrides that have the `OVERRIDE_BASE` key are kept.
 pub fn clear_overrides(values: &mut ParameterValues) {
     clear_with_prefix(values, OVERRIDE_PREFIX);
 }

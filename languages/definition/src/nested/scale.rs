@@ -7,18 +7,20 @@ use serde_json::{Map, Value as Json, json};
 use super::GROUP_STATE_PREFIX;
 use crate::definition::ParameterValues;
 
-/// The state key for the size that a scaling policy has requested. The next compilation consumes
-/// the value.
+/// The key in a group's stored state that holds the size requested by a scaling policy. The next
+/// compilation resizes the group and drops the key.
 pub const SCALED_TO: &str = "scaled_to";
 /// The state key for [`Scale::scaled_ms`].
 pub const SCALED_MS: &str = "scaled_ms";
 /// The state key for the [`LastScaling`] record.
 pub const LAST_SCALING: &str = "last_scaling";
-/// The state key for [`LastScaling::group_cooldown`].
+/// The JSON key under which a group's stored state holds [`LastScaling::group_cooldown`].
 pub const GROUP_COOLDOWN: &str = "group_cooldown";
-/// The state key for [`declared_cooldown`]. Omitted if the duration is 0.
+/// The key in a group's stored state that holds the cooldown after a create or update, in seconds
+/// (see [`declared_cooldown`]). Omitted if the duration is 0.
 pub const COOLDOWN: &str = "cooldown";
-/// The state key for [`generation`]. Omitted if the group has never been replaced.
+/// The key under which a group's stored state counts how often the group was replaced (see
+/// [`generation`]). Omitted if the count is zero.
 pub const GENERATION: &str = "generation";
 
 /// Returns the duration of the cooldown that follows a create or update of `group`, in seconds.
@@ -73,8 +75,9 @@ impl Scale {
 
 /// A record of the last time a scaling policy resized the group.
 ///
-/// The record includes the cooldowns that applied at the time. A later template therefore cannot
-/// shorten them and make an ignored signal take effect.
+/// Signals that arrive during a cooldown are ignored. The record stores the cooldowns as they were
+/// at the resize. Otherwise, a template update that shortens a cooldown could make an already
+/// ignored signal take effect.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LastScaling {
     /// The policy that was signalled.

@@ -23,7 +23,7 @@ const STATE_BYTES: usize = 32;
 const SYNTAX_BYTES: usize = 256;
 /// Parser memory for a character class, in bytes: `\w` has about 800 Unicode ranges.
 const CLASS_BYTES: usize = 8 << 10;
-/// Number of state transitions that a search performs per budget step.
+/// A regex search is charged one step of the work budget for this many automaton transitions.
 const TRANSITIONS_PER_STEP: usize = 64;
 /// Maximum total size of the cached patterns, in bytes. The cache is cleared when it is full.
 const CACHE_BYTES: usize = 64 << 20;
@@ -77,8 +77,9 @@ impl Linear {
     }
 
     fn of(regex: Regex, size: usize) -> Result<Self, Exhausted> {
-        // A search stores two offsets per capture group for every current and next state, which
-        // adds `STATE_BYTES` per state for each group.
+        // Multiply the automaton's size by the number of capture groups. For each state and group,
+        // a search stores a start and an end offset in two tables (current and next), which takes
+        // `STATE_BYTES`.
         let bytes = size.saturating_mul(regex.captures_len());
         budget::probe(bytes)?;
         let width = unrolled_length(regex.as_str()).min(size / STATE_BYTES);

@@ -9,7 +9,7 @@ use super::MAX_PATTERN_BYTES;
 pub(super) enum Repetitions {
     /// The automaton holds a copy of the class for each repetition.
     Unrolled,
-    /// The backtracking engine counts the repetitions.
+    /// The class is compiled once, and the backtracking regex engine matches it in a counted loop.
     Counted,
 }
 
@@ -58,7 +58,8 @@ struct Translator<'p> {
     repetitions: Repetitions,
     group: Group,
     enclosing: Vec<Group>,
-    /// The output offset and kind of the expression that was written last.
+    /// The expression to which a following quantifier would apply: its start offset in `out`, and
+    /// its kind.
     atom: Option<(usize, Atom)>,
 }
 
@@ -144,7 +145,9 @@ impl<'p> Translator<'p> {
             return false;
         }
         if let (Some((start, Atom::Class)), Repetitions::Counted) = (self.atom, self.repetitions) {
-            // An atomic group is not delegated to the automaton, and has no effect on a class.
+            // Wrap the character class in an atomic group, `(?>…)`, which does not change what the
+            // class matches. `fancy_regex` then runs the repetition itself, instead of building an
+            // automaton with a copy of the class per repetition.
             self.out.insert_str(start, "(?>");
             self.out.push(')');
         }
@@ -160,9 +163,12 @@ impl<'p> Translator<'p> {
     fn quantify(&mut self, quantifier: &str, is_optional: bool) {
         let mode = self.take(1, |c| b"?+".contains(c));
         match self.atom.take() {
-            // The regex crates cannot repeat an empty match, and one repetition is equivalent.
+            // The regex crates reject a quantifier on a group that matches no characters, such as a
+            // look-ahead. Matching such a group once is equivalent, so drop the quantifier, or
+            // write `(?:…|)` if zero repetitions are allowed.
             Some((start, Atom::EmptyGroup)) if self.out.len() - start > MAX_PATTERN_BYTES => {
-                // Such a pattern is too long anyway, and wrapping it could take quadratic time.
+                // Do not rewrite the group. The pattern already exceeds `MAX_PATTERN_BYTES`, and
+                // repeatedly inserting text before long groups could take quadratic time.
                 self.out.push_str(quantifier);
             }
             Some((start, Atom::EmptyGroup)) if is_optional => {
@@ -321,7 +327,8 @@ impl<'p> Translator<'p> {
                 self.out.extend(['\\', c]);
                 self.out.push_str(argument);
             }
-            // A back-reference has at most two digits, so separate it from a following digit.
+            // Python reads at most two digits as a back-reference. Wrap the reference in a group,
+            // so that a following digit is not parsed as part of its number.
             Some(c @ '1'..='9') if !in_class => {
                 let second = self.take(1, u8::is_ascii_digit);
                 self.out.push_str(&format!("(?:\\{c}{second})"));

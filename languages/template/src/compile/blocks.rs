@@ -35,8 +35,9 @@ pub(crate) use self::passes::Requests;
 use super::compile_with_blocks;
 use crate::environment::Environment;
 
-/// Maximum number of compilations that skip blocks. A stale block can make other blocks stale, and
-/// a long cascade would cost more than a full compilation.
+/// Maximum number of incremental attempts before falling back to a full compilation. An attempt is
+/// repeated if it skipped an outdated block. Recompiling that block can invalidate others, and many
+/// repeats would cost more than a full compilation.
 const MAX_ATTEMPTS: usize = 3;
 
 /// Implements [`anneal_definition::Frontend::compile_incremental`].
@@ -45,18 +46,21 @@ pub(crate) fn compile_incremental(
     deployed: Option<&dyn DeployedGroups>,
     earlier: Option<Arc<dyn CompileIndex>>,
 ) -> Result<Incremental, Problems> {
-    // A new stack is checked more strictly than an update.
+    // Never reuse an earlier compilation for a new stack, because a new stack must pass stricter
+    // checks than an update.
     let earlier = earlier.filter(|_| input.previous.is_some());
     if let Some(earlier) = earlier.and_then(BlockIndex::downcast) {
         let mut stale = BTreeSet::new();
         for _ in 0..MAX_ATTEMPTS {
             let mut blocks = Blocks::new(Some(Arc::clone(&earlier)), stale.clone());
-            // A discarded attempt must not use up the steps of the full compilation.
+            // Give each attempt its own budget, so that failed attempts leave enough steps for the
+            // fallback to a full compilation.
             let budget = Budget::child(input.limits);
             let compiled = match budget.run(|| compile_with_blocks(input, deployed, &mut blocks)) {
                 Ok(compiled) => compiled,
                 Err(problems) if !blocks.has_skipped() => return Err(problems),
-                // Only a full compilation finds all problems.
+                // Fall back to a full compilation, because the skipped blocks may contain further
+                // problems.
                 Err(_) => break,
             };
             match blocks.finish(compiled, input) {
@@ -71,12 +75,14 @@ pub(crate) fn compile_incremental(
     Ok(finished.expect("only a skipped block can be stale"))
 }
 
-/// The blocks of a compilation. The default value neither records nor skips blocks.
+/// Tracks which blocks a compilation has compiled or skipped. The default value disables
+/// incremental compilation.
 #[derive(Default)]
 pub(crate) struct Blocks {
     is_enabled: bool,
     earlier: Option<Arc<BlockIndex>>,
-    /// The blocks that an earlier attempt has skipped in error.
+    /// The blocks that must not be skipped. An earlier attempt at this compilation skipped them,
+    /// and then found their recorded results to be out of date.
     stale: BTreeSet<BlockId>,
     /// Digest of the inputs that all blocks share.
     shared_key: Digest,
@@ -86,7 +92,7 @@ pub(crate) struct Blocks {
     /// The block that is being expanded.
     open: Option<BlockId>,
     list: Vec<Block>,
-    /// Indices into `list`.
+    /// Maps each block id to the block's index in `list`.
     by_id: BlockMap<usize>,
     /// Number of resources in the skipped blocks.
     skipped_resources: usize,
@@ -94,12 +100,15 @@ pub(crate) struct Blocks {
 
 struct Block {
     id: BlockId,
-    /// Shared with the earlier index if the block is skipped, and still incomplete otherwise.
+    /// For a skipped block, the summary from the earlier compilation. For a compiled block, a new
+    /// summary that later passes complete.
     summary: Arc<Summary>,
-    /// The indices of the resources before sorting, or `None` if the block is skipped.
+    /// The indices of the block's resources in the list of all compiled resources, before that list
+    /// is sorted. `None` if the block is skipped.
     range: Option<Range<usize>>,
     context: Hasher,
-    /// Set if the block has inputs that its key and context do not cover.
+    /// Set if the block cannot be reused, because its resources depend on inputs that neither the
+    /// key digest nor the context digest tracks.
     is_rejected: bool,
 }
 
@@ -119,7 +128,9 @@ impl Blocks {
         }
     }
 
-    /// Records the inputs that all blocks share.
+    /// Hashes the inputs that can affect every block: the namespace, the environment and the
+    /// supplied files. Disables incremental compilation if a client has changed a nested stack
+    /// directly.
     pub(super) fn start(
         &mut self,
         input: &Input<'_>,
@@ -140,8 +151,10 @@ impl Blocks {
         }
         for (path, content) in input.files {
             let digest = Hasher::default().add_bytes(content).finish();
-            // A new file can shadow another file. A per-resource alias is checked against the
-            // template that it overrides, which is not among the block's files.
+            // Every file path is part of the key of every block, because a new file can shadow
+            // another file. With per-resource aliases, the contents are included too: an alias is
+            // checked against the template that it overrides, and a block does not list that
+            // template among its own files.
             let is_shared = environment.registry.has_resource_aliases();
             key.add(&(path, is_shared.then_some(digest)));
             self.files.insert(path.clone(), digest);
@@ -149,16 +162,18 @@ impl Blocks {
         (self.shared_key, self.shared_location) = (key.finish(), location.finish());
     }
 
-    /// Returns the hashers for the key and the location of a new block, or `None` if no block can
-    /// start here.
+    /// Returns two hashers for a new block, seeded with the data that all blocks share: the first
+    /// for the block's inputs, the second for its source positions. Returns `None` if incremental
+    /// compilation is disabled or another block is still open.
     pub(crate) fn hashers(&self) -> Option<[Hasher; 2]> {
         let start = |digest: Digest| Hasher::default().add_bytes(&digest).clone();
         let can_open = self.is_enabled && self.open.is_none();
         can_open.then(|| [self.shared_key, self.shared_location].map(start))
     }
 
-    /// Skips the block if its inputs are unchanged and its size is at most `max_bytes`, and returns
-    /// the effects that the caller must repeat.
+    /// Tries to skip the compilation of the block `id`. Succeeds if the block's inputs are
+    /// unchanged and its compiled size is at most `max_bytes`. Returns the recorded side effects of
+    /// the earlier expansion, such as the files used, which the caller must apply again.
     pub(crate) fn skip(
         &mut self,
         id: &BlockId,
@@ -187,13 +202,14 @@ impl Blocks {
         self.open = Some(id.clone());
     }
 
-    /// Gives up the open block, whose resources are then compiled every time. Smaller blocks may
-    /// start inside the abandoned block.
+    /// Stops recording the block that is being expanded, so that later compilations cannot skip it.
+    /// Nested templates and groups inside the abandoned block can still form their own blocks.
     pub(crate) fn abandon(&mut self) {
         self.open = None;
     }
 
-    /// Gives up the open block if it is a nested template, as opposed to a run of members.
+    /// Like `abandon`, but only if the block being expanded is a nested template. A block of group
+    /// members is unaffected.
     pub(crate) fn abandon_template(&mut self) {
         self.open.take_if(|id| id.run.is_none());
     }
@@ -220,7 +236,8 @@ impl Blocks {
         });
     }
 
-    /// Makes all skipped blocks stale, and prevents the reuse of this compilation.
+    /// Disables incremental compilation. Any block that was already skipped must be compiled after
+    /// all, and the next compilation cannot reuse the results of this compilation.
     pub(crate) fn reject_all(&mut self) {
         self.is_enabled = false;
     }

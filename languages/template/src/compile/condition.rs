@@ -53,8 +53,9 @@ pub(crate) trait ConditionResolver<'t> {
     fn is_defined(&self, name: &str) -> bool;
 }
 
-/// Checks the names in a skipped operand without evaluating the conditions, which may refer back to
-/// the condition that is being evaluated.
+/// The resolver for an operand that `and` or `or` short-circuits. Checks that the condition names
+/// in the operand exist, but does not evaluate those conditions, because they may refer back to the
+/// condition being evaluated.
 struct SkippedOperand<'r, 't>(&'r mut dyn ConditionResolver<'t>);
 
 impl<'t> ConditionResolver<'t> for SkippedOperand<'_, 't> {
@@ -298,8 +299,9 @@ fn function_holds<'t>(
     }
 }
 
-/// Evaluates a function that is used as a condition. A hidden string is rejected, because it would
-/// be treated as a condition name and could appear in messages.
+/// Evaluates a function call that is used as a condition. A result that comes from a hidden
+/// parameter must be a boolean. A string would be looked up as a condition name, so an error
+/// message could reveal the secret.
 fn condition_value<'t>(
     node: NodeRef<'t>,
     entry: Entry<'t>,

@@ -1,4 +1,5 @@
-//! Connects the compilation of a root template to an [`ExcerptContext`].
+//! Supports compiling an excerpt: a root template from which unchanged resources are omitted. An
+//! [`ExcerptContext`] describes the omitted resources to the compiler.
 
 use std::cell::RefCell;
 
@@ -18,13 +19,14 @@ pub(super) struct ExcerptResources<'x> {
     present: &'x dyn Neighbours,
     catalog: &'x dyn Catalog,
     context: Option<&'x dyn ExcerptContext>,
-    /// The names that the current resource has looked up.
+    /// The resource names that were looked up while compiling the current resource.
     lookups: RefCell<Vec<String>>,
 }
 
 impl<'x> ExcerptResources<'x> {
-    /// Returns `None` after reporting an error if resources are omitted from a template that can
-    /// only be compiled as a whole.
+    /// Combines the resources `present` in the source with any that an excerpt omits. If resources
+    /// are omitted but the template can only be compiled as a whole, reports an error and returns
+    /// `None`.
     pub(super) fn new<'a: 'x>(
         present: &'x dyn Neighbours,
         root: Option<&Sections<'_>>,
@@ -41,7 +43,8 @@ impl<'x> ExcerptResources<'x> {
         let (Some(sections), Some(context)) = (root, catalog.excerpt()) else {
             return Some(resources);
         };
-        // In the first version, the meaning of `Ref` depends on the names of all resources.
+        // Resources can be omitted only if each resource compiles independently. That excludes the
+        // first HOT version, in which the meaning of `Ref` depends on the names of all resources.
         if sections.version != Some(FIRST_VERSION)
             && !compiler.context.providers.may_read_resources
             && outlines.iter().all(is_self_contained)
@@ -62,7 +65,8 @@ impl<'x> ExcerptResources<'x> {
         Some(resources)
     }
 
-    /// Pins the resource that was just compiled if its dependencies do not cover its lookups.
+    /// Pins the resource that was just compiled, so that later excerpts cannot omit it, if
+    /// compiling the resource looked up a name that is not among its dependencies.
     pub(super) fn finish_resource(&self, position: Position, compiled: Option<&CompiledResource>) {
         let Some(context) = self.context else { return };
         let definition = compiled.and_then(|it| it.definition.as_ref());

@@ -12,10 +12,11 @@ const MAX_PATHS: usize = 64;
 /// Maximum length of a path.
 const MAX_PATH_BYTES: usize = 256;
 
-/// The value that selects all properties.
+/// The value of `ignore_changes` that ignores changes to all properties.
 pub(crate) const ALL: &str = "all";
 
-/// Converts `all` or a list of property paths to JSON pointers.
+/// Converts the value of `ignore_changes` to JSON pointers. The value is either a list of property
+/// paths or the word `all`, which becomes the empty pointer.
 pub(crate) fn parse(value: Value) -> Result<BTreeSet<Arc<str>>, String> {
     let paths = match value {
         Value::Text(word) if word == ALL => return Ok(BTreeSet::from(["".into()])),
@@ -46,7 +47,7 @@ pub(crate) fn parse(value: Value) -> Result<BTreeSet<Arc<str>>, String> {
     pointers.collect()
 }
 
-/// Returns the names of the top-level properties that `pointers` select parts of.
+/// Returns the top-level property name of each JSON pointer, for example `body` for `/body/size`.
 pub(crate) fn property_names(pointers: &BTreeSet<Arc<str>>) -> BTreeSet<String> {
     let names = pointers.iter().filter_map(|it| segments(it).next());
     names.collect()
@@ -64,7 +65,8 @@ pub(crate) fn typo_warning(pointer: &str, properties: &Entries) -> Option<String
     let mut path = segments.next()?;
     let mut value = properties.get(&path)?;
     for segment in segments {
-        // The keys of a secret value must not be shown, so `Value::Sensitive` ends the search.
+        // A `Value::Sensitive` is deliberately not searched, because the warning could reveal the
+        // keys of a secret value.
         match value {
             Value::List(items) => {
                 value = items.get(segment.parse::<usize>().ok()?)?;
@@ -100,14 +102,15 @@ fn to_pointer(path: &str) -> Option<String> {
     }
 }
 
-/// Splits off a name that is written without quotes.
+/// Parses an unquoted name up to the next `.` or `[`. Returns the name and the remaining text.
 fn split_name(text: &str) -> Option<(&str, &str)> {
     let (name, rest) = text.split_at(text.find(['.', '[']).unwrap_or(text.len()));
     let is_reserved = |letter: char| letter.is_whitespace() || "]*\"'".contains(letter);
     (!name.is_empty() && !name.contains(is_reserved)).then_some((name, rest))
 }
 
-/// Splits off a list index or a quoted key, and the closing bracket.
+/// Parses the list index or quoted key that follows a `[`. Returns the index or key, and the text
+/// after the closing `]`.
 fn split_subscript(text: &str) -> Option<(&str, &str)> {
     for (opening, closing) in [('"', "\"]"), ('\'', "']")] {
         if let Some(quoted) = text.strip_prefix(opening) {

@@ -61,8 +61,9 @@ pub(super) fn add_parameters(
     let (source, collector) = (reporter.source, &mut *reporter.collector);
     environment.remove_undeclared(&declared, collector);
     environment.merge_values(&declared, collector);
-    // A secret never overrides another value. Otherwise, adding a secret would change a stack
-    // whenever the cluster recompiles the stack, for example to scale a group.
+    // Fill a hidden parameter from a secret only if the parameter has no other value or default.
+    // Otherwise, adding a secret would change an existing stack the next time the cluster
+    // recompiles the stack, for example to scale a group.
     for declaration in declared
         .iter()
         .filter(|it| it.hidden && it.default.is_none())

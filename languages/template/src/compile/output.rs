@@ -17,8 +17,9 @@ use crate::tree::{Entry, NodeKind};
 
 const KEYS: &[&str] = &["description", "value", "condition"];
 
-/// Compiles an output and adds the parameters and files that it uses to `uses`. Returns `None`
-/// after reporting an error. `is_fatal` selects the evaluation errors that reject the template.
+/// Compiles an output, and records the parameters and files that the output needs in `uses`. An
+/// evaluation error rejects the template only if `is_fatal` returns true, and is otherwise a
+/// warning. Returns `None` after reporting an error.
 pub(crate) fn compile<'a>(
     entry: Entry<'_>,
     scope: Scope<'a>,
@@ -120,8 +121,9 @@ pub(crate) fn compile<'a>(
     })
 }
 
-/// Reports evaluation errors as warnings, and returns a value that fails with the first error.
-/// Returns `None` if there are no errors, or if they reject the template.
+/// Downgrades an output's `errors` to warnings, and returns an expression that fails with the first
+/// error when the output is read. Returns `None` if `errors` is empty. If any error `is_fatal`,
+/// reports all of them as errors and returns `None`.
 fn defer_errors(
     errors: &[WithdrawnError],
     is_fatal: &dyn Fn(&Problem) -> bool,
@@ -138,7 +140,7 @@ fn defer_errors(
         collector.downgrade(error, "the output has no value");
     }
     let message = match (first.code, first.arguments.get("name")) {
-        // Clients match on Heat's wording.
+        // Use Heat's exact message for an unknown parameter, because clients match on the text.
         (ProblemCode::UnknownParameter, Some(name)) => {
             format!("The Parameter ({name}) was not provided.")
         }

@@ -51,14 +51,16 @@ const KEYS: &[&str] = &["source", "version", "config"];
 /// Number of hex digits of the digest in the name of the hidden parameter that stores a provider's
 /// secrets.
 const DIGEST_CHARACTERS: usize = 32;
-/// The provider source that supports regions. `REGION` is its configuration key for the region.
+/// The `source` of the providers for which a nested stack can select a region. The region is set
+/// under the configuration key `REGION`.
 const CLOUD: &str = "openstack";
 const REGION: &str = "region_name";
 
 /// All providers that a template and its environments declare.
 #[derive(Default)]
 pub(crate) struct Providers {
-    /// An entry is `None` if the declaration is invalid and the error was reported.
+    /// The declared providers by name. A value is `None` if the declaration is invalid, in which
+    /// case the error has already been reported.
     by_name: BTreeMap<String, Option<ConfiguredProvider>>,
     delegated: Option<Delegated>,
     /// The files included by the configurations.
@@ -140,13 +142,15 @@ struct ProviderReader<'a> {
 }
 
 impl ProviderReader<'_> {
-    /// Adds an empty configuration for the source of the delegated credentials, if no provider with
-    /// that source is declared.
+    /// Ensures that a provider exists to receive the user's delegated credentials. If no declared
+    /// provider has the `source` that the credentials are for, adds such a provider with an empty
+    /// configuration.
     fn add_undeclared(&self, providers: &mut Providers) {
         let Some(Delegated { source, .. }) = self.delegated else {
             return;
         };
-        // An invalid declaration may have been meant for this source.
+        // Add no provider if any declaration is invalid (`None`), because the user may have
+        // intended that declaration for this source.
         let mut declared = providers.by_name.values();
         if !declared.any(|found| found.as_ref().is_none_or(|found| found.source == *source)) {
             let empty = (Value::Map(Entries::new()), Map::new());
@@ -226,12 +230,14 @@ impl ProviderReader<'_> {
         }
     }
 
-    /// Returns the subject for error messages if the configuration must not refer to resources.
+    /// Returns `None` if the provider's configuration may refer to resources. Otherwise, returns
+    /// the phrase that names the configuration in the error about such a reference.
     fn constant_subject(&self, provider: Entry<'_>) -> Option<&'static str> {
         let source = provider.value.get("source").and_then(NodeRef::text);
         match source.is_some_and(is_address) {
             false => Some("the configuration of a built-in provider"),
-            // Sections that refer to resources are compiled with the resources in scope.
+            // A plugin's configuration may refer to resources. If the `providers` section does so,
+            // the section is compiled with the resource names in scope.
             true if self.scope.neighbours.names().next().is_some() => None,
             true => Some("a provider configuration"),
         }
@@ -293,9 +299,11 @@ impl ProviderReader<'_> {
             }
         };
         let mut config = config?;
-        // These keys would select a plugin other than the plugin that `source` names.
+        // Reject these reserved keys in `config`, because they could make the provider run a
+        // different plugin than `source` specifies.
         let selects_plugin = |key: &str| key == PLUGIN_KEY || key == COMPUTED_KEY;
-        // This key would make the member log in through another user's trust.
+        // Reject a user-written `delegated` key. The key could name another user's Keystone trust,
+        // which the cluster would then use to log in.
         let selects_trust =
             |key: &str| key == delegated::KEY && plugin.is_none() && self.delegated.is_none();
         if let Value::Map(entries) = config.unmarked().0
@@ -517,7 +525,8 @@ impl Providers {
             if let Value::Map(open) = &mut cloud.public {
                 open.insert(REGION.to_owned(), Value::Text(region.to_owned()));
             }
-            // The secrets do not depend on the region, so reuse their parameter.
+            // Re-encode the configuration with the new region. The secrets are the same in every
+            // region, so keep referring to the same hidden parameter.
             let secrets = cloud.secrets.as_ref().map(|(name, _)| name.as_str());
             cloud.body = body::encode_provider(&cloud.public, secrets);
         }
@@ -548,11 +557,13 @@ impl Providers {
         }
     }
 
-    /// Adds the parts of the configurations that can affect a resource to the key of a block.
+    /// Hashes every provider setting that can affect a resource's definition into `key`, so that
+    /// incremental compilation recompiles a block when such a setting changes.
     pub(crate) fn add_to_key(&self, key: &mut Hasher) {
         for (name, provider) in &self.by_name {
             let Some(it) = provider else { continue };
-            // The selected plugin determines the schemas. Other secrets affect no definition.
+            // The selected plugin is stored among the secrets, and must be hashed because it
+            // determines the resource schemas. The other secrets affect no definition.
             let plugin = it.secrets.as_ref().map(|(_, all)| &all[PLUGIN_KEY]);
             key.add(&(name, &it.source, &it.body, &it.parameters, plugin));
         }

@@ -5,7 +5,8 @@ use anneal_definition::{Limits, Problems, SourceText};
 use super::{FileReference, files_in, files_used};
 use crate::tree::{Tree, split};
 
-/// Smaller documents are parsed within milliseconds, which also reports their syntax errors early.
+/// Minimum document size for the fast scan. Smaller documents are parsed in full, which takes only
+/// milliseconds and reports syntax errors early.
 const MIN_SCANNED_BYTES: usize = 1 << 20;
 
 /// Every file reference contains one of these strings, unless escapes hide the string.

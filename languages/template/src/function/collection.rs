@@ -15,7 +15,8 @@ pub(super) fn check_list(arguments: &Value) -> Result<(), String> {
     }
 }
 
-/// Also accepts the empty string that `get_param` returns for a missing path.
+/// Checks that the argument of `map_merge` is a list. Also accepts an empty string, which
+/// `get_param` returns for a missing path.
 pub(super) fn check_merge(arguments: &Value) -> Result<(), String> {
     match arguments {
         Value::Text(text) if text.is_empty() => Ok(()),
@@ -75,8 +76,9 @@ pub(super) fn list_concat(
     limits: &Limits,
 ) -> Result<Value, String> {
     let (lists, all_secret) = items(arguments)?;
-    // A leading null means "keep the first duplicate". Early releases stored the arguments without
-    // it and kept the last duplicate.
+    // The compiler inserts a leading null to request that the first of several duplicates is kept.
+    // Definitions stored by early releases have no such null, and must still keep the last
+    // duplicate.
     let keep_last = lists.first() != Some(&Value::Null);
     let mut joined: Vec<Value> = Vec::new();
     for list in lists {
@@ -176,7 +178,8 @@ pub(super) fn filter(arguments: &Value) -> Result<Value, String> {
     let (values, list) = as_pair(arguments)?;
     let items = match list {
         Value::List(items) => items,
-        // Heat accepts any empty value, such as the result of `get_param` for a missing path.
+        // As in Heat, accept any empty value in place of the list and return it unchanged. For
+        // example, `get_param` returns an empty string for a missing path.
         empty if is_falsy(empty) => return Ok(empty.clone()),
         other => {
             return Err(format!(

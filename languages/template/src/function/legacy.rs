@@ -26,7 +26,8 @@ pub(super) fn select(arguments: &Value, limits: &Limits) -> Result<Value, String
     let parsed;
     let from = match &args[1] {
         Value::Text(text) if text.is_empty() => return Ok(empty_string()),
-        // Legacy functions return lists and maps as JSON strings.
+        // Parse a string argument as JSON, because other legacy functions return lists and maps in
+        // that form.
         Value::Text(text) => {
             parsed = read_json(text, limits)?;
             &parsed

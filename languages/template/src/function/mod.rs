@@ -55,8 +55,9 @@ type Compute = fn(Value, &Limits) -> Result<Value, String>;
 const ANY: fn(&Value) -> Result<(), String> = |_| Ok(());
 
 functions! {
-    // The compiler resolves `get_param` itself. The engine only handles parameter values that come
-    // from a resource, e.g. the path lookup `[value, key or index, …]`.
+    // The compiler normally replaces `get_param` with the parameter's value. A call remains for the
+    // engine only if the value or the path depends on a resource. The arguments are then `[value,
+    // key or index, …]`.
     GetParam = "get_param", check: ANY, compute: Some(|given, _| path::get_deferred_param(&given));
     GetFile = "get_file", check: ANY, compute: None;
     If = "if", check: ANY, compute: None;
@@ -272,8 +273,9 @@ pub(crate) fn validate_arguments(function: Function, arguments: &Value) -> Resul
     })
 }
 
-/// Returns whether Heat finds the fault in invalid `arguments` only when it evaluates the call.
-/// `is_computed` specifies whether the arguments contain the results of other functions.
+/// Returns whether Heat would reject the invalid `arguments` only when evaluating the call, as
+/// opposed to when parsing the template. `is_computed` is true if the arguments contain the results
+/// of other functions.
 pub(crate) fn fails_lazily(function: Function, arguments: &Value, is_computed: bool) -> bool {
     match function {
         Function::Yaql => query::is_well_formed(arguments.unmarked().0),
@@ -308,10 +310,11 @@ pub(crate) fn apply(
     }
 }
 
-/// Charges the budget for a function result of size `bytes`. `gathered` is the total size of all
-/// function results in the definition.
+/// Charges the budget for the work of producing a function result of size `bytes`. Also checks that
+/// memory is available for `gathered`, the total size of all function results in the definition.
 pub(crate) fn charge_result(bytes: usize, gathered: usize) -> ChargeResult {
-    /// Each result is also copied into the enclosing function's result and the encoded definition.
+    /// Number of copies of a function result that are in memory at once: the result itself, a copy
+    /// in the enclosing function's result, and a copy in the encoded definition.
     const COPIES: usize = 3;
     budget::spend_bytes(bytes)?;
     budget::probe(gathered.saturating_mul(COPIES))

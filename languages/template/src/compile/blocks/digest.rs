@@ -11,8 +11,9 @@ pub(crate) type Digest = [u8; 32];
 pub(crate) struct Hasher(Sha256);
 
 impl Hasher {
-    /// Adds a value whose `Debug` form is derived. That form includes every field and the order of
-    /// map keys, which the canonical encoding of a body omits.
+    /// Hashes the `Debug` output of `value`, whose type must derive `Debug`. Derived output
+    /// includes every field and preserves the order of map keys, unlike the canonical encoding of a
+    /// body.
     pub(crate) fn add(&mut self, value: &impl Debug) -> &mut Self {
         writeln!(self, "{value:?}").expect("hashing cannot fail");
         self

@@ -1,4 +1,5 @@
-//! Verifies the skipped blocks, and builds the index for the next compilation.
+//! Completes an incremental compilation. Checks that every skipped block is still up to date, and
+//! builds the index that lets the next compilation skip blocks.
 
 use std::sync::Arc;
 
@@ -9,7 +10,8 @@ use anneal_definition::{CompileIndex, Compiled, CompiledResource, Incremental, I
 use super::index::BlockIndex;
 use super::{Block, BlockId, Blocks};
 
-/// The depth of each compiled resource in the graph of the whole stack.
+/// The depth of each compiled resource: the length of its longest dependency chain, including the
+/// resources in skipped blocks.
 struct Depths<'r> {
     resources: &'r [CompiledResource],
     indices: LookupTable<&'r str, usize>,
@@ -17,6 +19,7 @@ struct Depths<'r> {
 }
 
 impl<'r> Depths<'r> {
+    /// Computes the depth of each resource: the length of its longest chain of dependencies.
     /// `resources` must be in dependency order.
     fn new(resources: &'r [CompiledResource], blocks: &Blocks) -> Self {
         let mut found = Self {
@@ -39,13 +42,16 @@ impl<'r> Depths<'r> {
 }
 
 impl Blocks {
-    /// Completes a successful compilation, or returns the blocks that were skipped in error.
+    /// Verifies the skipped blocks and builds the result of a successful compilation. If any
+    /// skipped blocks turn out to be outdated, returns their ids as the error, so that the caller
+    /// can compile again without skipping them.
     pub(super) fn finish(
         mut self,
         mut compiled: Compiled,
         input: &Input<'_>,
     ) -> Result<Incremental, Vec<BlockId>> {
-        // The warnings from loading a template are reported only for its first instance.
+        // Skip no blocks if a nested template has warnings. Warnings from loading a template are
+        // reported only for its first instance, so skipping instances could change the warnings.
         let is_nested = |warning: &Problem| input.files.contains_key(&*warning.source);
         let warnings = &compiled.warnings;
         if warnings.len() >= input.limits.problems || warnings.iter().any(is_nested) {
@@ -63,7 +69,8 @@ impl Blocks {
         }
         let earlier = self.earlier.as_ref().filter(|_| has_skipped);
         let removed = earlier.map(|earlier| self.removed(earlier, &depths));
-        // The stack retains the contents of a deferred composite, which an index would not list.
+        // Build no index while a nested template or group cannot be expanded yet. The stack keeps
+        // the existing resources of that template or group, and the index would be missing them.
         let index = (compiled.awaiting.is_empty()).then(|| self.into_index(&depths));
         if has_skipped {
             let depths = depths.depths;
@@ -76,8 +83,10 @@ impl Blocks {
         })
     }
 
-    /// Comparing the depths also detects cycles through skipped blocks: if no block is stale, every
-    /// resource of the stack is deeper than all its dependencies.
+    /// Returns whether `block` was skipped although its earlier results are no longer valid.
+    ///
+    /// Comparing dependency depths also detects cycles through skipped blocks. If no block is
+    /// stale, every resource is deeper than all its dependencies, which is impossible in a cycle.
     fn is_stale(&self, block: &Block, depths: &Depths<'_>) -> bool {
         let mut dependencies = block.summary.dependency_depths.iter();
         block.is_skipped()

@@ -1,5 +1,5 @@
-//! The data that is retained between compilations. Definitions are not retained, because the stack
-//! already stores them.
+//! The index that a compilation saves so that the next compilation can skip unchanged blocks. The
+//! index holds no resource definitions, because the stack already stores them.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -11,14 +11,16 @@ use anneal_definition::{CompileIndex, CustomCheck, Reference};
 
 use super::Digest;
 
-/// Number of consecutive member numbers in a block. A resize compiles up to this many members, and
-/// every block costs about a microsecond in each compilation.
+/// Number of consecutive member numbers in a block, the unit that incremental compilation skips.
+/// The size is a trade-off: resizing a group recompiles up to this many members, but every block
+/// adds about a microsecond to each compilation.
 const MEMBERS_PER_BLOCK: u64 = 64;
 /// Estimated memory usage of a name in a collection, in bytes, excluding its characters.
 const NAME_BYTES: usize = 48;
 
-/// Returns the number of the run that contains the member `name`, such as `7` or `7-1f0c9a2e`. The
-/// result does not depend on the other members, so a removal affects only a single run.
+/// Returns the index of the range of `MEMBERS_PER_BLOCK` member numbers (a "run") that contains the
+/// member `name`. A name looks like `7` or `7-1f0c9a2e`. The ranges are fixed, so removing a member
+/// affects only its own run.
 pub(crate) fn member_run(name: &str) -> Option<u64> {
     let digits = name.bytes().take_while(u8::is_ascii_digit).count();
     Some(name[..digits].parse::<u64>().ok()? / MEMBERS_PER_BLOCK)
@@ -28,13 +30,15 @@ pub(crate) fn member_run(name: &str) -> Option<u64> {
 pub(crate) struct BlockId {
     /// The path of the nested template or group, followed by a slash.
     pub(crate) prefix: Arc<str>,
-    /// The [`member_run`] of the block's members, or `None` for a nested template.
+    /// For a block of group members, the index of their range of member numbers (see
+    /// [`member_run`]). `None` for a nested template.
     pub(crate) run: Option<u64>,
 }
 
 impl BlockId {
-    /// Returns whether the resource `name` belongs to this block. The composite's own helpers, such
-    /// as `group//rollout`, do not.
+    /// Returns whether the resource `name` belongs to this block. Helper resources that the
+    /// compiler generates for the template or group as a whole, such as `group//rollout`, are not
+    /// part of the block.
     pub(crate) fn contains(&self, name: &str) -> bool {
         name.strip_prefix(&*self.prefix).is_some_and(|rest| {
             !rest.starts_with('/') && (self.run.is_none() || self.run == member_run(rest))
@@ -79,16 +83,19 @@ impl<T> BlockMap<T> {
     }
 }
 
-/// The inputs of a block's expansion, and all its effects other than the resources.
+/// A record of how a block was expanded: digests of the inputs, and every result except the
+/// resources themselves. A later compilation uses the record to skip the block.
 #[derive(Clone, Default)]
 pub(crate) struct Expansion {
     pub(crate) key: Digest,
-    /// Digest of the source positions outside the block, which appear in `custom_checks`.
+    /// Digest of the source positions outside the block that `custom_checks` can refer to. A block
+    /// with such checks is recompiled if these positions change.
     pub(crate) location: Digest,
     pub(crate) files: Vec<String>,
-    /// The root template's parameters that the members' provider uses.
+    /// The root template's parameters that are used in the provider configuration of the block's
+    /// group members.
     pub(crate) parameters: BTreeSet<String>,
-    /// The resources outside the block that the bodies reference.
+    /// The names of the outside resources that the block's definitions reference.
     pub(crate) referenced: BTreeSet<String>,
     pub(crate) types: BTreeSet<Arc<str>>,
     pub(crate) custom_checks: Vec<CustomCheck>,
@@ -97,24 +104,27 @@ pub(crate) struct Expansion {
     pub(crate) has_hidden_parameters: bool,
     pub(crate) has_composites: bool,
     pub(crate) resources: usize,
-    /// Number of resources that nested templates declare, which excludes members and helpers.
+    /// Number of the block's resources that are declared in a nested template. Excludes group
+    /// members and the helper resources that the compiler generates.
     pub(crate) declared: usize,
     pub(crate) compiled_bytes: usize,
 }
 
-/// All facts about a block that the rest of a compilation needs.
+/// The data that later compiler passes need about a block. When the block is skipped, the passes
+/// use this summary instead of the block's resources.
 #[derive(Clone, Default)]
 pub(super) struct Summary {
     pub(super) expansion: Expansion,
     pub(super) context: Digest,
     /// Sorted by name.
     pub(super) resources: Vec<ResourceSummary>,
-    /// The dependencies outside the block, before composites are defined and implicit dependencies
-    /// are added.
+    /// The names of the outside resources on which the block depends. Recorded before later passes
+    /// add the definitions of composites and the implicit dependencies.
     pub(super) needed: BTreeSet<String>,
-    /// The attributes and ids outside the block that the block requests.
+    /// The block's references to the attributes and ids of resources outside the block.
     pub(super) requests: BTreeSet<Reference>,
-    /// The depth of each final dependency outside the block, or `None` for an undeclared name.
+    /// The depth in the dependency graph of each outside resource on which the block depends after
+    /// all passes have run. `None` if the stack does not declare the name.
     pub(super) dependency_depths: BTreeMap<String, Option<u32>>,
     /// Estimated memory usage.
     pub(super) bytes: usize,
@@ -146,7 +156,8 @@ impl Summary {
             .chain(self.requests.iter().map(|it| &it.resource))
             .chain(self.requests.iter().flat_map(|it| &it.attribute));
         let check = |it: &CustomCheck| size_of::<CustomCheck>() + format!("{it:?}").len();
-        // The nodes of the collections take about three times the size of the struct.
+        // Count the struct itself, plus about three times its size for the heap nodes of its
+        // collections.
         4 * size_of::<Self>()
             + names_bytes(names.map(String::as_str))
             + names_bytes(self.resources.iter().map(|it| &*it.name))

@@ -1,5 +1,6 @@
-//! Connects blocks to the passes that follow their expansion. A pass reads the summaries of skipped
-//! blocks, and adds its own effect to the context of every block.
+//! Lets the compiler passes that run after expansion work with skipped blocks. A skipped block has
+//! no compiled resources, so a pass reads the block's summary instead. Each pass also hashes its
+//! effect on a block into the block's context, which later shows whether skipping was valid.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -15,7 +16,9 @@ use super::index::{ResourceSummary, Summary};
 use super::{Block, Blocks, Hasher};
 use crate::implicit::{ImplicitRules, Resource};
 
-/// The requests for attributes and ids that cross the boundary of a block, by block index.
+/// The references to attributes and ids that cross a block boundary, by block index. `outgoing`
+/// holds a block's references to outside resources, and `incoming` holds the references from
+/// outside to the block's resources.
 #[derive(Default)]
 pub(crate) struct Requests {
     outgoing: BTreeMap<usize, BTreeSet<Reference>>,
@@ -23,7 +26,8 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Records that the resource `from` needs an attribute of `resource`, or else its id.
+    /// Records that the resource `from` references `attribute` of `resource`, or the id of
+    /// `resource` if `attribute` is `None`. Ignores references within a block.
     pub(crate) fn add(
         &mut self,
         blocks: &Blocks,
@@ -35,7 +39,8 @@ impl Requests {
         if source == target {
             return;
         }
-        // Requests affect only the definitions of composites.
+        // An incoming reference can change only the definition of a nested template or group, so
+        // ignore the reference if the target block contains neither.
         let target = target.filter(|at| blocks.list[**at].summary.expansion.has_composites);
         for (block, requests) in [(source, &mut self.outgoing), (target, &mut self.incoming)] {
             if let Some(block) = block {
@@ -54,12 +59,14 @@ fn skipped<'b>(blocks: impl IntoIterator<Item = &'b Block>) -> impl Iterator<Ite
 }
 
 impl Blocks {
-    /// Returns the resources that are referenced by the skipped blocks from index `first` on.
+    /// Returns the names of the outside resources that skipped blocks reference. Considers only the
+    /// blocks at index `first` or later.
     pub(crate) fn referenced_since(&self, first: usize) -> impl Iterator<Item = &String> {
         skipped(&self.list[first..]).flat_map(|it| &it.expansion.referenced)
     }
 
-    /// Records the settings that a composite passes on to the blocks from index `first` on.
+    /// Hashes the `settings` inherited from a nested template or group into the context of each
+    /// block at index `first` or later. A change in the settings then invalidates those blocks.
     pub(crate) fn inherit_since(&mut self, first: usize, settings: &impl Debug) {
         if first < self.list.len() {
             let digest = Hasher::default().add(settings).finish();
@@ -69,15 +76,16 @@ impl Blocks {
         }
     }
 
-    /// Prevents the skipping of the blocks from index `first` on.
+    /// Marks the blocks at index `first` or later as not reusable, so that they must be compiled.
     pub(crate) fn reject_since(&mut self, first: usize) {
         for block in &mut self.list[first..] {
             block.is_rejected = true;
         }
     }
 
-    /// Records the resources of the compiled blocks. Must be called after the expansion, and before
-    /// composites get their definitions.
+    /// Stores the resource names and dependencies of each block that was not skipped in the block's
+    /// summary. Must be called after nested templates and groups are expanded, but before they get
+    /// their own definitions.
     pub(crate) fn record_resources(&mut self, resources: &[CompiledResource]) {
         for block in &mut self.list {
             let Some(own) = block.range.clone().map(|range| &resources[range]) else {
@@ -108,7 +116,9 @@ impl Blocks {
         self.skipped_resource(name).is_some()
     }
 
-    /// Returns the final resources and the dependencies of the skipped blocks below `prefix`.
+    /// Returns two lists of names for the skipped blocks under the path `prefix`: the resources on
+    /// which nothing else in their block depends, and the outside resources on which the blocks
+    /// depend.
     pub(crate) fn final_and_needed(&self, prefix: &str) -> (Vec<&str>, Vec<&str>) {
         let (mut last, mut needed) = (Vec::new(), Vec::new());
         for summary in skipped(self.by_id.below(prefix).map(|(_, at)| &self.list[*at])) {
@@ -119,7 +129,7 @@ impl Blocks {
         (last, needed)
     }
 
-    /// Returns the attributes and ids that the skipped blocks request.
+    /// Returns the references from skipped blocks to the attributes and ids of outside resources.
     pub(crate) fn skipped_requests(&self) -> impl Iterator<Item = &Reference> {
         skipped(&self.list).flat_map(|summary| &summary.requests)
     }
@@ -137,8 +147,9 @@ impl Blocks {
         }
     }
 
-    /// Adds all candidates for implicit dependencies to the context of the blocks that can have
-    /// such dependencies. A block that contains a candidate is never skipped.
+    /// Makes incremental compilation account for implicit dependencies. Hashes all resources that
+    /// can be the target of such a dependency into the context of each block that can depend on
+    /// them. A block that contains a possible target is never skipped.
     pub(crate) fn record_implicit(
         &mut self,
         resources: &[CompiledResource],
@@ -166,7 +177,9 @@ impl Blocks {
         let candidates = Hasher::default().add(&candidates).finish();
         for block in dependents {
             block.context.add_bytes(&candidates);
-            // A rule can follow a reference, but the context does not cover the referenced body.
+            // An implicit dependency rule can follow a reference and read another resource's body.
+            // If that resource is outside the block, the context digest would miss a change to the
+            // body, so the block cannot be reused.
             let reads_outside = Cell::new(false);
             let watched = |name: &str| {
                 reads_outside.set(reads_outside.get() || !block.id.contains(name));

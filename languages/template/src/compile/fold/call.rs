@@ -134,7 +134,8 @@ impl<'t> Folder<'_, 't, '_> {
                 Function::MapMerge | Function::ListConcat | Function::ListConcatUnique,
                 NodeKind::List,
             ) => self.list(node, schema),
-            // A single-key map may itself be a function call.
+            // Apply the item schema to the `template` argument. A map with a single key takes the
+            // default branch, because that map may itself be a function call.
             (Function::Repeat, NodeKind::Map) if node.len() > 1 => {
                 let item = schema.and_then(PropertySchema::item_schema);
                 let arguments = self.entries(node, |name| item.filter(|_| name == "template"))?;
@@ -179,7 +180,8 @@ impl<'t> Folder<'_, 't, '_> {
         let first = lists.items().into_iter().flatten().next();
         let has_marker = first.is_some_and(|first| first.kind() == NodeKind::Null);
         let is_stored = !self.reporter.collector.has_positions(self.reporter.source);
-        // In constant contexts and providers, the source is stored unmodified, without the marker.
+        // Add no marker in provider configurations or other expressions that must be constant.
+        // Their source is stored unmodified, so the marker would be lost.
         if has_marker || is_stored || self.constant.is_some() || self.place.is_in("providers") {
             return false;
         }
@@ -187,8 +189,9 @@ impl<'t> Folder<'_, 't, '_> {
         true
     }
 
-    /// Prepends the null marker to the argument lists. If the arguments are not a literal list,
-    /// they are first concatenated into a single list.
+    /// Inserts a null before the arguments of `list_concat_unique`, which makes the function keep
+    /// the first of several duplicates. Arguments that are not written as a literal list are first
+    /// concatenated into a single list.
     fn add_keep_first_marker(&self, node: NodeRef<'t>, arguments: Value) -> Result<Value, String> {
         let lists = match (arguments, node.kind()) {
             (Value::List(mut lists), NodeKind::List) => {
@@ -216,7 +219,8 @@ impl<'t> Folder<'_, 't, '_> {
             .flatten()
             .filter_map(|param| Misread::of(param.value))
         {
-            // `unquoted` already warns about the other scalars.
+            // Avoid a duplicate warning: `unquoted` already reports the scalars whose YAML
+            // interpretation is surprising regardless of the expected type.
             if !misread.surprises(ExpectedType::Anything) {
                 let (source, path) = (self.reporter.source, self.place.text());
                 let collector = &mut *self.reporter.collector;
@@ -253,7 +257,8 @@ impl<'t> Folder<'_, 't, '_> {
             NodeKind::Null => Ok(true),
             _ => holds(branches[0], self, &mut EvaluatedConditions(conditions)),
         };
-        // Heat evaluates the condition while it parses the template, so errors are never lazy.
+        // Restore the counter, so that an error in the condition is never deferred until the value
+        // is needed. Heat also reports such errors immediately, while it parses the template.
         self.uses.lazy_errors = lazy_errors;
         let chosen = if is_true? { 1 } else { 2 };
         // Scan the branch that is not taken, because a later parameter change may select it.
@@ -431,14 +436,16 @@ impl<'t> Folder<'_, 't, '_> {
         if path.iter().any(Value::is_pending) {
             return Ok(deferred_lookup(value, path));
         }
-        // The whole value was copied, but the caller only charges for the selected part.
+        // Charge the budget for copying the whole parameter value. The caller charges only for the
+        // part that `path` selects.
         budget::spend_bytes(value.weight())
             .map_err(|exhausted| self.error(entry.key, exhausted))?;
         Ok(function::select_parameter(&value, path))
     }
 
-    /// Rejects an unquoted parameter value that YAML reinterprets, if the property needs the source
-    /// text (a file mode, for example). Only the parsed value of a parameter is stored.
+    /// Rejects a parameter value that lost its original spelling in YAML parsing, if the property
+    /// needs that spelling. For example, the unquoted file mode `0644` is parsed as a number. The
+    /// text cannot be recovered later, because only the parsed value is stored.
     pub(super) fn check_verbatim(
         &mut self,
         name: &str,
@@ -468,7 +475,8 @@ impl<'t> Folder<'_, 't, '_> {
     }
 }
 
-/// Returns a call that selects `path` from a parameter's value once both are known.
+/// Builds an unevaluated `get_param` call that selects `path` from the parameter's `value`. The
+/// call is evaluated later, when the value and the path are both known.
 fn deferred_lookup(value: Value, path: &[Value]) -> Value {
     let parts = std::iter::once(value).chain(path.iter().cloned());
     Value::call(Function::GetParam, Value::List(parts.collect()))

@@ -10,8 +10,9 @@ use crate::function::Function;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 impl<'t> Folder<'_, 't, '_> {
-    /// Records the files that a disabled node includes, and its scalars that must keep their source
-    /// text.
+    /// Scans a node that a condition disables, without evaluating it. Records the included files
+    /// and the scalars that must keep their source text, which are needed if a later parameter
+    /// change enables the node.
     pub(crate) fn scan_disabled(&mut self, node: NodeRef<'t>, schema: Option<&PropertySchema>) {
         for (path, _) in included_files(node) {
             if let Some(content) = self.scope.files.get(path) {
@@ -55,8 +56,9 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Scans a disabled call. Arguments that become part of the result are scanned with the
-    /// result's schema.
+    /// Scans a function call that a condition disables, looking for scalars that must keep their
+    /// source text. `schema` describes the call's result, and also applies to arguments that become
+    /// part of the result, such as the branches of `if`.
     fn record_call(
         &mut self,
         function: Function,
@@ -92,8 +94,9 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Checks a disabled `get_param` for values that must be quoted. The check cannot be deferred,
-    /// because only the parsed value of a parameter is stored.
+    /// Runs `check_verbatim` on a `get_param` call that a condition disables. The check cannot wait
+    /// until the call is enabled, because a parameter is stored only in parsed form, without its
+    /// original spelling.
     fn check_disabled_parameter(&mut self, entry: Entry<'t>, schema: Option<&PropertySchema>) {
         let Some(schema) = schema else { return };
         let steps = match entry.value.kind() {
@@ -112,7 +115,8 @@ impl<'t> Folder<'_, 't, '_> {
             return;
         };
         if let Some(Some(parameter)) = self.scope.parameters.get(name) {
-            // The error is already in the collector, and a disabled node has no value to return.
+            // Ignore the result: `check_verbatim` has already reported any error, and scanning a
+            // disabled node produces no value.
             let _ = self.check_verbatim(name, &path, parameter.hidden, schema, entry);
         }
     }

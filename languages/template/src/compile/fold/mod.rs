@@ -66,7 +66,8 @@ pub(crate) trait Neighbours {
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
 }
 
-/// The context in which nodes are folded.
+/// The context for evaluating template expressions at compile time (constant folding): the
+/// parameters, files and resources that an expression can use.
 #[derive(Clone, Copy)]
 pub(crate) struct Scope<'a> {
     pub(crate) stack_name: &'a str,
@@ -86,15 +87,17 @@ pub(crate) struct Uses {
     pub(crate) parameters: BTreeSet<String>,
     pub(crate) files: BTreeMap<String, Arc<[u8]>>,
     pub(crate) references: BTreeSet<Reference>,
-    /// Indices of the nodes that [`write_json`](crate::literal::write_json) must store in a form
-    /// other than their parsed value.
+    /// Indices of the syntax nodes whose parsed value must not be stored as is by
+    /// [`write_json`](crate::literal::write_json). For example, an unquoted number that is used as
+    /// a string must keep its source text.
     pub(crate) verbatim_nodes: Vec<u32>,
     /// Total size of the function results so far, in bytes.
     gathered_bytes: usize,
     /// Total size of the values that `get_attr` calls have produced so far at compile time, in
     /// bytes.
     attribute_bytes: usize,
-    /// Number of errors so far that Heat detects only when the value is needed.
+    /// Number of errors marked with `mark_lazy` so far. Heat would detect these errors only when
+    /// the value is needed, not when the template is parsed.
     lazy_errors: usize,
 }
 
@@ -117,8 +120,8 @@ pub(crate) struct Folder<'a, 't, 'c> {
     pub(crate) reporter: Reporter<'c>,
     pub(crate) place: FieldPath<'t>,
     pub(crate) uses: Uses,
-    /// If set, the value must not depend on resources, and the string describes the context in
-    /// error messages.
+    /// Set where references to resources are not allowed. The string names that place in error
+    /// messages, for example "a provider configuration".
     pub(crate) constant: Option<&'static str>,
 }
 
@@ -134,21 +137,24 @@ impl<'t> Folder<'_, 't, '_> {
         self.reporter.error(node, path, message)
     }
 
-    /// Marks the error that was just reported as one that Heat detects only when the value is
-    /// needed, such as an unknown parameter.
+    /// Marks the error that was just reported as lazy, so that `catch_lazy` can withdraw it. An
+    /// error is lazy if Heat detects it only when the value is needed, as with an unknown
+    /// parameter.
     pub(crate) fn mark_lazy(&mut self, reported: Reported) -> Reported {
         self.uses.lazy_errors += 1;
         reported
     }
 
-    /// Reports an error and marks it with [`Self::mark_lazy`].
+    /// Reports an error that Heat would detect only when the value is needed. See
+    /// [`Self::mark_lazy`].
     pub(crate) fn lazy_error(&mut self, node: NodeRef<'_>, message: String) -> Reported {
         let reported = self.error(node, message);
         self.mark_lazy(reported)
     }
 
-    /// Runs `fold` for a value that may never be needed. If all errors are marked with
-    /// [`Self::mark_lazy`], they are withdrawn and returned.
+    /// Calls `fold` to evaluate a value that may never be needed. If every error that `fold`
+    /// reports is marked with [`Self::mark_lazy`], removes these errors from the collector and
+    /// returns them with the result.
     pub(crate) fn catch_lazy<T>(
         &mut self,
         fold: impl FnOnce(&mut Self) -> T,
@@ -265,7 +271,8 @@ impl<'t> Folder<'_, 't, '_> {
             return;
         }
         for word in items().filter(is_word).filter_map(Misread::of) {
-            // `unquoted` already warns about the other booleans.
+            // Avoid a duplicate warning: `unquoted` already reports the booleans that are
+            // surprising regardless of the expected type.
             if !word.surprises(ExpectedType::Anything) {
                 let (source, path) = (self.reporter.source, self.place.text());
                 let collector = &mut *self.reporter.collector;

@@ -12,13 +12,15 @@ impl<'t> Folder<'_, 't, '_> {
     /// Returns the version that introduced `function`, if the template's version is older.
     pub(super) fn newer_version(&self, function: Function) -> Option<&'static str> {
         let (own, first) = (self.scope.version?, function.first_version()?);
-        // The legacy translation writes these functions for `Fn::Split` and `Fn::If`.
+        // Accept `str_split` and `if` in the first HOT version, because `Fn::Split` and `Fn::If`
+        // are translated to these newer functions.
         let is_translated =
             own == FIRST_VERSION && matches!(function, Function::StrSplit | Function::If);
         (own < first && !is_translated).then_some(first)
     }
 
-    /// Warns that a call is evaluated although Heat would not evaluate it.
+    /// Warns that a function requires a newer `heat_template_version` than the template declares.
+    /// Anneal evaluates the call, whereas Heat would treat it as an ordinary map.
     pub(super) fn warn_about_newer_call(&mut self, entry: Entry<'t>, version: &str) {
         let message = format!(
             "Heat reads this call as data, because {} needs heat_template_version {version} or \
@@ -28,7 +30,8 @@ impl<'t> Folder<'_, 't, '_> {
         self.reporter.warning(entry.key, self.place.text(), message);
     }
 
-    /// Returns the map that `entry` forms if its key is not a function name.
+    /// Treats a call to a function that is too new for the template's version as plain data. Emits
+    /// a warning and returns the map `{name: value}`.
     pub(super) fn newer_call_as_data(
         &mut self,
         entry: Entry<'t>,

@@ -128,7 +128,8 @@ impl<'a, 't> Folder<'a, 't, '_> {
         let (GET_RESOURCE, Value::Text(resource)) = (call.function.name, &call.arguments) else {
             return value;
         };
-        // The name is qualified, and may belong to an outer template if a parameter supplied it.
+        // `resource` is a full path in the stack. If the call was passed in through a parameter,
+        // the resource may belong to an outer template and lack this template's prefix.
         let own = resource.strip_prefix(self.scope.level.path);
         let Some(Neighbour::Typed(schema)) = own.map(|name| self.scope.neighbours.neighbour(name))
         else {
@@ -171,7 +172,8 @@ impl<'a, 't> Folder<'a, 't, '_> {
                 let category = format!("attribute of {resource:?}:");
                 let reported = self.reporter.unknown(at, path, &category, attribute, known);
                 Err(match neighbour {
-                    // Heat lets an update remove an output that the parent's outputs refer to.
+                    // Mark the error as deferrable. In Heat, an update may remove an output from a
+                    // nested template even though the parent's outputs still refer to that output.
                     Neighbour::Composite(CompositeKind::Template(_)) => self.mark_lazy(reported),
                     _ => reported,
                 })

@@ -1,4 +1,5 @@
-//! Folds `get_attr` of an existing stack to a constant.
+//! Evaluates `get_attr` calls that read the outputs of another, existing stack. The calls are
+//! replaced with constants at compile time.
 
 use anneal_definition::problem::Reported;
 use anneal_definition::source_stack::{OutputValue, SourceOutput, SourceStack};
@@ -12,7 +13,8 @@ const OUTPUTS: &str = "outputs";
 const STACK_NAME: &str = "stack_name";
 
 impl<'t> Folder<'_, 't, '_> {
-    /// `parts` are the arguments of `get_attr` after the resource's name.
+    /// Evaluates a `get_attr` call that reads the outputs of the existing stack `source`. `parts`
+    /// holds the arguments after the resource's name.
     pub(super) fn source_attribute(
         &mut self,
         source: &SourceStack,

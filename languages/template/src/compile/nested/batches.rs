@@ -14,10 +14,11 @@ use sha2::{Digest as _, Sha256};
 use super::group::{GroupResult, Member};
 use super::join;
 
-/// The key under which a group's state stores its last rollout. A null value means that the members
-/// were adopted.
+/// The key in a group's stored state that describes the last rollout of a member definition. The
+/// value is null if the members were adopted from an exported stack.
 pub(super) const ROLLOUT: &str = "rolled";
-/// The key under which a rollout stores the start and end of [`Batches::added`].
+/// The key in a rolling update's stored state that holds the range [`Batches::added`], as `[start,
+/// end]`.
 const ADDED: &str = "added";
 
 /// The batching plan for a group's rollout.
@@ -32,8 +33,8 @@ pub(super) struct Batches {
     pause: f64,
     /// Digest of the member definition. A different digest starts a new rollout.
     rollout_id: String,
-    /// The numbers of the members that the rollout adds. Set only if the deletion of removed
-    /// members waits for the rollout.
+    /// The numbers of the members that the rolling update adds. `Some`, even if the range is empty,
+    /// also means that removed members are deleted only after the update has finished.
     added: Option<Range<u64>>,
     /// Whether this revision starts a rollout that leaves fewer than `min_in_service` members in
     /// service.
@@ -43,7 +44,7 @@ pub(super) struct Batches {
 /// The dependency that delays a member until its batch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BatchDependency {
-    /// The member with this index.
+    /// Wait for the member at this index, which belongs to the previous batch.
     Member(usize),
     /// The pause before the batch with this index.
     Pause(usize),
@@ -72,12 +73,13 @@ impl Batches {
         let rollout = match last {
             Some(Some(last)) if last["round"] == *round => last.clone(),
             Some(Some(Json::Null)) => json!({ "round": round }),
-            // The group was created before rollouts were recorded. Leave its state unchanged.
+            // The group was created by a release that did not record rollouts, and its policy needs
+            // no batches. Leave the stored state unchanged.
             Some(None) if policy_batch_size(policy, count).is_none() => return Self::default(),
             _ => json!({
                 "round": round,
                 "members": count,
-                // As in Heat, an empty policy has batches of one member.
+                // As in Heat, a policy that is present but empty (`{}`) means a batch size of 1.
                 "at_a_time": policy_batch_size(policy, count).or(policy.is_object().then_some(1)),
                 "pause": policy.get("pause_time").and_then(Json::as_f64).unwrap_or(0.0),
             }),
@@ -97,14 +99,16 @@ impl Batches {
         batches
     }
 
-    /// Returns whether the definition `member` differs from that of the last rollout in `before`.
+    /// Returns whether a rolling update must start, because `member` differs from the definition
+    /// that was last rolled out. `before` is the group's stored state.
     pub(super) fn is_due(member: &Member, before: Option<&Json>) -> bool {
         let last = before.and_then(|before| before[ROLLOUT]["round"].as_str());
         last.is_some_and(|last| last != digest(member))
     }
 
-    /// Keeps removed members until the rollout has finished, and records this in `state`. `added`
-    /// holds the numbers of the members that the rollout creates first.
+    /// Delays the deletion of removed members until the rolling update has finished, and records
+    /// the delay in `state`. `added` holds the numbers of the new members that the update creates
+    /// first.
     pub(super) fn delay_removals(&mut self, added: Range<u64>, state: &mut Json) {
         state[ROLLOUT][ADDED] = json!([added.start, added.end]);
         self.added = Some(added);
@@ -115,14 +119,17 @@ impl Batches {
         self.added.as_ref().is_some_and(|it| it.contains(&number))
     }
 
-    /// Builds the resource that completes when the rollout of `group` has finished, if removed
-    /// members must wait for that. `members` holds the member names in the order of the rollout.
+    /// Builds a helper resource that completes when the rolling update of `group` has finished.
+    /// Removed members are deleted only after that. Returns `None` if their deletion need not wait.
+    /// `members` holds the member names in update order.
     pub(super) fn marker(&self, group: &str, members: &[String]) -> Option<CompiledResource> {
         let added = self.added.as_ref()?;
-        // A definition can be rolled out again, but member numbers are never reused.
+        // `round` must differ for every rollout. The rollout id repeats if the same member
+        // definition is rolled out again, so append a member number, which is never reused.
         let round = format!("{}-{}", self.rollout_id, added.end);
         let end = members.len().min(self.members.unwrap_or(usize::MAX));
-        // The last members depend on all earlier members.
+        // Depending on the last batch is sufficient, because that batch transitively depends on all
+        // earlier members.
         let last = members[self.previous_batch(end)].iter();
         let last = last.map(|name| format!("{group}/{name}")).collect();
         let properties = [("round".to_owned(), Value::Text(round))];
@@ -133,7 +140,8 @@ impl Batches {
         ))
     }
 
-    /// Returns the dependency of the member at `index`.
+    /// Returns the pause, or the member of the previous batch, for which the member at `index` must
+    /// wait. Returns `None` if the member is in the first batch or is not batched.
     pub(super) fn dependency_of(&self, index: usize) -> Option<BatchDependency> {
         let batch_size = self.batch_size?;
         let earlier = index.checked_sub(batch_size)?;

@@ -20,7 +20,7 @@ const MEMBER_DEFINITIONS: [&str; 8] = [
     "name",
     "Tags",
 ];
-/// The properties from which the number of members follows.
+/// The group properties that determine the number of members.
 const MEMBER_COUNTS: [&str; 8] = [
     "count",
     "resources",

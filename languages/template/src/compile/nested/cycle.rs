@@ -45,8 +45,8 @@ pub(crate) fn include_cycle(
     chain.reverse();
     chain.push(path);
     let same = |a: &str, b: &str| a == b || files.get(a).is_some_and(|a| Some(a) == files.get(b));
-    // Report the innermost cycle, which is the one that never terminates. Rotate it to start at the
-    // template through which it was entered.
+    // The chain can contain several cycles. Report the innermost, because that cycle is the endless
+    // recursion. Start the description at the template through which the cycle was first entered.
     let previous = |end: usize| (0..end).rfind(|start| same(chain[*start], chain[end]));
     let mut ends = (1..chain.len()).rev();
     let (mut start, mut end) = ends.find_map(|end| Some((previous(end)?, end)))?;

@@ -38,19 +38,23 @@ pub(crate) struct ExpandedResources {
     pub(crate) custom_checks: Vec<CustomCheck>,
     /// Internal state to store for the next revision, by hidden parameter name.
     pub(crate) internal_state: BTreeMap<String, ParameterValue>,
-    /// Increases whenever a nested template declares a hidden parameter.
+    /// A counter that increases whenever an expanded template declares a hidden parameter.
+    /// Comparing the counter before and after a block shows whether the block contains such a
+    /// template.
     pub(super) hidden_templates: usize,
     pub(crate) blocks: Blocks,
 }
 
 impl ExpandedResources {
-    /// Completes the state after the root template has been expanded, and returns the blocks.
+    /// Called after the root template has been expanded. Records whether any nested template has
+    /// hidden parameters, and returns the blocks with their resource summaries filled in.
     pub(crate) fn finish_expansion(&mut self) -> Blocks {
         if self.hidden_templates > 0 {
             self.keep(HAS_NESTED_HIDDEN, "", true.into());
         }
         let mut blocks = std::mem::take(&mut self.blocks);
-        // A failure propagates to the outputs of other templates, depending on their order.
+        // Skip no blocks if a nested output has failed. The failure propagates to the outputs of
+        // other templates, and the result depends on the order of those templates.
         if self.has_failed_output() {
             blocks.reject_all();
         }
@@ -159,7 +163,9 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         match nest {
             CompositeKind::Template(_) => expanded.blocks.abandon_template(),
-            // A group reads the deployed stack, and an `OS::Heat::Stack` searches all files.
+            // The enclosing block cannot be reused, because its key does not cover all inputs: a
+            // group depends on the deployed stack, and an `OS::Heat::Stack` may use any supplied
+            // file.
             CompositeKind::Group(_) | CompositeKind::Stack => expanded.blocks.abandon(),
         }
         if let CompositeKind::Stack = nest {
@@ -215,7 +221,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         };
         self.check_inherited_paths(composite, &expanded.resources[begin..]);
         if !composite.meta.ignore_changes.is_empty() {
-            // The check above needs all resources.
+            // `check_inherited_paths` must see every resource of the composite, so none of the
+            // composite's blocks may be skipped.
             expanded.blocks.reject_since(first_block);
         }
         let skipped = expanded.blocks.referenced_since(first_block);
@@ -249,12 +256,15 @@ impl<'a> ResourceCompiler<'a, '_> {
         Some(())
     }
 
-    /// Substitutes the resolved values of deferred properties. A property is deferred if it
-    /// determines the composite's contents but references other resources.
+    /// Replaces the deferred properties with their stored values. A property is deferred if it
+    /// determines the composite's contents but references other resources, such as a `count` that
+    /// is set with `get_attr`.
     ///
-    /// Returns the substituted values, null if some are still unknown, or `None` if the composite
-    /// has no deferred properties. A helper resource exposes the values as an attribute, and the
+    /// A generated helper resource evaluates these properties and reports them as an attribute. The
     /// leader recompiles the stack when that attribute becomes known or changes.
+    ///
+    /// Returns the substituted values, null if some are still unknown, or `None` if no property is
+    /// deferred.
     fn resolve_deferred(
         &mut self,
         nest: &CompositeKind,
@@ -272,7 +282,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         if deferred.is_empty() {
             return None;
         }
-        // The key of a block does not cover the resolved values.
+        // The enclosing block cannot be reused, because its key would not reflect a change in the
+        // resolved values of the deferred properties.
         expanded.blocks.abandon();
         let name = format!("{RESOLVED_PREFIX}{}", composite.name);
         let (previous, deployed) = (self.context.previous, self.context.deployed);
@@ -293,7 +304,8 @@ impl<'a> ResourceCompiler<'a, '_> {
                 let value = Value::from_json(&given[name]).marked(is_secret);
                 properties.insert(name.clone(), value);
             }
-            // The resolved values have not been validated against the schema yet.
+            // Validate the properties again, because the substituted values were unknown during the
+            // first validation.
             let all = std::mem::take(properties);
             *properties = self.read_values(all, nest.schema(), composite.entry, scope);
         }
@@ -340,7 +352,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         self.collector.error(self.source, position, path, message);
     }
 
-    /// Expands a nested template, unless the template and its inputs are unchanged.
+    /// Expands a nested template and returns its outputs. Reuses the result of the previous
+    /// compilation if the template and its inputs are unchanged.
     fn template_block(
         &mut self,
         loaded: &LoadedTemplate,
@@ -432,7 +445,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         self.compiled_bytes = bytes;
         self.is_out_of_memory |= is_out_of_memory;
-        // Attribute all files to the enclosing resource in the root template.
+        // Move the included files of all nested resources to `uses`, so that the files are stored
+        // with the enclosing resource in the root template.
         uses.files.append(&mut used.files);
         for resource in &mut expanded.resources[begin..] {
             let files = std::mem::take(&mut resource.fragment.files).into_iter();

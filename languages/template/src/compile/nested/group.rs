@@ -64,11 +64,13 @@ pub(super) struct Members {
     pub(super) listed: BTreeSet<String>,
     /// Warnings about `removal_policies` entries that do not remove any member.
     pub(super) warnings: Vec<String>,
-    /// Whether `desired_capacity` changed to 0, and the group keeps its members nevertheless.
+    /// Whether a change of `desired_capacity` to 0 was ignored. Heat treats 0 as unset, so the
+    /// group keeps its members.
     pub(super) ignores_zero_capacity: bool,
     /// Names of the members that the last rolling update added.
     pub(super) added: BTreeSet<String>,
-    /// Maps the `N` of `resource.N` to a member name, where the two differ.
+    /// Maps `N` in the attribute `resource.N` to the name of the selected member. Has no entry if
+    /// the member's name is `N` itself.
     pub(super) selectors: BTreeMap<String, String>,
     /// Digest of the member definition of a scaling group.
     pub(super) definition_digest: Option<String>,
@@ -98,7 +100,8 @@ pub(super) struct PreviousGroup<'k> {
 }
 
 impl PreviousGroup<'_> {
-    /// Returns the part of `update_policy` that applies to this revision.
+    /// Returns the `batch_create` section of `update_policy` for a new group, and the
+    /// `rolling_update` section for an existing group.
     fn batch_policy<'p>(&self, update_policy: &'p Json) -> &'p Json {
         match self.state {
             None => &update_policy["batch_create"],
@@ -113,7 +116,8 @@ impl PreviousGroup<'_> {
 pub(super) struct Surroundings {
     /// Whether the stack has other groups.
     pub(super) has_peers: bool,
-    /// Digest of the resources that a deployment group references.
+    /// Digest of the resources that a deployment group references, such as its software config. A
+    /// change in the digest starts a rolling update.
     pub(super) inputs: String,
     /// The launch configuration that the group references.
     pub(super) launch_config: Option<Member>,
@@ -180,10 +184,12 @@ impl Group {
         self.is_deployment() || self.has_launch_config()
     }
 
-    /// Returns whether `value` of `property` must be known before the members can be chosen.
+    /// Returns whether `property` determines which members the group has, so that the group cannot
+    /// be expanded until `value` is known.
     pub(super) fn needs(self, property: &str, value: &Value) -> bool {
         if self.is_deployment() {
-            // The keys of a literal map are known, even if the server ids are not.
+            // The member names are the keys of `servers`. A literal map therefore suffices to
+            // choose the members, even if its values, the server ids, are still unknown.
             return property == SERVERS && !matches!(value.unmarked().0, Value::Map(_));
         }
         match self.has_launch_config() {
@@ -192,7 +198,8 @@ impl Group {
         }
     }
 
-    /// Sets the properties that give the group a single member.
+    /// Changes `properties` so that the group has exactly one member. Used to validate the member
+    /// definition while the real size is unknown.
     pub(super) fn reduce_to_sample(self, properties: &mut Entries) {
         for size in ["min_size", "max_size", "MinSize", "MaxSize", "Size"] {
             if self.schema().properties.contains_key(size) {

@@ -1,8 +1,9 @@
 //! Applies the hooks of a nested template or group.
 //!
-//! A composite has no action of its own, so its hooks are attached to two placeholders. All
-//! contents depend on the *gate*, which is therefore created first and deleted last. The
-//! composite's own definition (see `join.rs`) depends on all contents.
+//! A hook pauses an action, but a nested template or group has no action of its own. Its hooks are
+//! therefore attached to two placeholder resources. All nested resources depend on the first, the
+//! *gate*, which is thus created first and deleted last. The second represents the template or
+//! group itself (see `join.rs`), and depends on all nested resources.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -14,13 +15,16 @@ use anneal_definition::{CompiledResource, Fragment, Meta, Reference};
 use super::expand::Composite;
 use super::join::helper_definition;
 
-/// Suffix of a gate's name. The state machine recognizes gates by the same suffix.
+/// Name suffix of a gate: the placeholder resource that holds back a nested template or group until
+/// its hooks are cleared. The state machine recognizes gates by the same suffix.
 const GATE_SUFFIX: &str = "//hooks";
-/// The hooks that are attached to the gate. The composite's own definition has the others.
+/// The hooks that pause the gate resource, on which all nested resources depend. All other hooks
+/// pause the resource that represents the template or group as a whole.
 const GATE_HOOKS: [&str; 3] = ["pre-create", "pre-update", "post-delete"];
 
 impl Composite<'_> {
-    /// Returns the gate, if a hook needs one, and makes `contents` depend on the gate. `given`
+    /// Builds the gate: a placeholder resource that carries the composite's `GATE_HOOKS`. Makes
+    /// `contents` depend on the gate. Returns `None` if the composite has no such hook. `given`
     /// holds the references in the composite's properties.
     pub(super) fn gate(
         &self,
@@ -51,7 +55,8 @@ impl Composite<'_> {
         })
     }
 
-    /// Returns the settings of the composite's own definition, if a hook needs that definition.
+    /// Returns settings with the composite's hooks other than `GATE_HOOKS`, or `None` if it has no
+    /// such hooks. These hooks are attached to the resource that represents the composite itself.
     pub(super) fn own_hooks(&self) -> Option<Arc<Meta>> {
         self.hooks_where(|hook| !GATE_HOOKS.contains(&hook))
     }

@@ -49,7 +49,8 @@ impl Composite<'_> {
             let Some(definition) = &mut resource.definition else {
                 continue;
             };
-            // A resource that depends on a sibling gets these dependencies transitively.
+            // Add the composite's dependencies only to resources that depend on nothing else inside
+            // the composite. The other resources get these dependencies transitively.
             if !dependency_names(definition).any(|name| name.starts_with(&own)) {
                 if budget::retain(bytes).is_err() {
                     break;
@@ -135,12 +136,14 @@ fn inherit(definition: &mut Definition, outer: &Meta, is_helper: bool) {
     meta.allow_destructive_repair = meta
         .allow_destructive_repair
         .or(outer.allow_destructive_repair);
-    // A helper holds no data, and must follow every change of its composite.
+    // Generated helper resources, such as pauses, do not inherit these settings. A helper has no
+    // data to protect, and must be updated whenever its template or group changes.
     if !is_helper {
         meta.stateful = meta.stateful.or(outer.stateful);
         meta.ignore_changes
             .extend(outer.ignore_changes.iter().cloned());
-        // Replacing a nested resource is also an update of the composite.
+        // If updates of the composite are forbidden, also forbid replacing its nested resources,
+        // because such a replacement is an update of the composite.
         if outer.restricted_actions.contains("update") {
             let both = ["update", "replace"].map(str::to_owned);
             meta.restricted_actions.extend(both);

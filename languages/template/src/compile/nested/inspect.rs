@@ -21,7 +21,8 @@ use crate::parameter::Parameters;
 /// takes stack space; deeper outputs fall back to the values that the resources report.
 const MAX_LOOKUP_DEPTH: usize = 64;
 
-/// The nested template or group to capture while the stack is compiled.
+/// Names a nested template or group to inspect. While compiling the stack, the compiler records the
+/// target's parameters, outputs and members in `found`.
 #[derive(Debug)]
 pub(crate) struct InspectionTarget {
     /// The resource's full name in the stack.
@@ -30,7 +31,8 @@ pub(crate) struct InspectionTarget {
 }
 
 impl InspectionTarget {
-    /// Captures the nested template of the resource `name`, if that resource is the target.
+    /// Records the parameters and outputs of the nested template of the resource `name`, if that
+    /// resource is being inspected.
     pub(super) fn capture_template(
         &self,
         name: &str,
@@ -56,7 +58,7 @@ impl InspectionTarget {
         });
     }
 
-    /// Captures the members of the group `name`, if that group is the target.
+    /// Records the member definitions of the group `name`, if that group is being inspected.
     pub(super) fn capture_group(&self, name: &str, members: &[Member]) {
         if self.name != name {
             return;
@@ -79,7 +81,8 @@ impl InspectionTarget {
         });
     }
 
-    /// Records the entries of a group's `removal_policies`, if all groups are selected.
+    /// Records the entries of a group's `removal_policies`. Does nothing unless the inspection
+    /// target is `ALL_GROUPS`.
     pub(super) fn capture_removal_entries(&self, name: &str, entries: BTreeSet<String>) {
         if self.name == ALL_GROUPS {
             let mut found = self.found.borrow_mut();
@@ -88,7 +91,8 @@ impl InspectionTarget {
         }
     }
 
-    /// Captures the attributes of the group `name`, if that group is selected.
+    /// Records the attributes of the group `name` if that group is being inspected. If all groups
+    /// are being inspected, records only the `refs_map` attribute.
     pub(super) fn capture_attributes(&self, name: &str, joint: &ExpandedComposite) {
         if self.name == ALL_GROUPS {
             let attributes = joint.group_attributes(name).into_iter();
@@ -108,8 +112,9 @@ impl InspectionTarget {
         }
     }
 
-    /// Returns `outputs` plus all captured values. Treating the captured values as outputs ensures
-    /// that the composites they reference get definitions.
+    /// Returns `outputs` plus the parameters, outputs and members that were captured for
+    /// inspection. A nested template or group gets a definition only if it is referenced, and
+    /// listing the captured values as outputs makes their references count.
     pub(crate) fn extend_outputs(&self, outputs: &[CompiledOutput]) -> Vec<CompiledOutput> {
         let found = self.found.borrow();
         let own = found.iter().flat_map(|inside| {
@@ -119,7 +124,8 @@ impl InspectionTarget {
         outputs.iter().chain(own).cloned().collect()
     }
 
-    /// Returns the captured view. `resources` must be all resources of the stack.
+    /// Returns the data recorded about the inspected template or group, or `None` if the
+    /// compilation did not encounter it. `resources` must be all resources of the stack.
     pub(crate) fn finish(self, resources: Vec<CompiledResource>) -> Option<NestedView> {
         let mut found = self.found.into_inner()?;
         let composites = resources.into_iter().filter_map(|resource| {
@@ -149,7 +155,8 @@ fn encode_as_output(name: &str, value: &Value) -> CompiledOutput {
 /// A [`Lookup`] that also computes the attributes of composite resources, even if they have not
 /// been created yet.
 pub struct NestedLookup<'a> {
-    /// The view that holds the bodies of the composites.
+    /// The inspection result that supplies the encoded definitions of the nested templates and
+    /// groups.
     pub view: &'a NestedView,
     /// The values reported by deployed resources.
     pub values: &'a dyn Lookup,
@@ -166,7 +173,7 @@ impl NestedLookup<'_> {
         if budget::depth() > MAX_LOOKUP_DEPTH {
             return None;
         }
-        // Decoding JSON takes about one step for every eight bytes.
+        // Charge the work budget for decoding the body, at about one step per eight bytes of JSON.
         budget::spend(body.len() / 8).ok()?;
         let (_, mut properties) = body::decode_resource(body, function::resolve).ok()?;
         let mut value = properties.shift_remove(property)?;

@@ -17,8 +17,9 @@ use super::group::{DEPLOYMENT_ATTRIBUTES, Group, INSTANCE_LIST, member_attribute
 use crate::compile::blocks::{Blocks, Requests};
 use crate::function::{self, Function};
 
-/// The resource type of a referenced composite. Its attributes are the entries of its `attributes`
-/// property.
+/// The type of the resource that represents a nested template or group as a whole, so that other
+/// resources can reference it. Each entry of the `attributes` property becomes an attribute of the
+/// resource.
 pub(super) const TYPE: &str = "Anneal::Nested";
 /// Attributes that describe a group as a whole.
 pub(super) const GROUP_ATTRIBUTES: [&str; 4] =
@@ -39,12 +40,14 @@ pub(crate) struct ExpandedComposite {
     pub(super) contents: CompositeContents,
     /// The dependencies of the composite itself.
     pub(super) depends_on: BTreeSet<String>,
-    /// The values of the deferred properties used for the expansion. Null while they are unknown,
-    /// and `None` if no property is deferred.
+    /// The values with which the composite was expanded, for the properties that depend on other
+    /// resources (deferred properties). Null while the values are unknown, and `None` if no
+    /// property is deferred.
     pub(super) used: Option<Json>,
-    /// The reason why the latest resolved values were rejected.
+    /// Why the composite could not be expanded with the latest values of its deferred properties,
+    /// if those values were rejected.
     pub(super) rejection: Option<String>,
-    /// The hooks of the composite's own definition.
+    /// The hooks to attach to the resource that represents the template or group as a whole.
     pub(super) hooks: Option<Arc<Meta>>,
 }
 
@@ -57,7 +60,8 @@ pub(super) enum CompositeContents {
     Members {
         names: Vec<String>,
         removed: Vec<String>,
-        /// Maps the `N` of `resource.N` to a member name, where the two differ.
+        /// Maps `N` in the attribute `resource.N` to the name of the selected member. Has no entry
+        /// if the member's name is `N` itself.
         selectors: BTreeMap<String, String>,
         group: Group,
     },
@@ -72,7 +76,8 @@ struct MemberAttribute<'x> {
 }
 
 impl ExpandedComposite {
-    /// Returns a composite without contents, for which `get_resource` returns `reference`.
+    /// Returns the composite that represents the existing stack named by `reference`. The composite
+    /// contains no resources, and `get_resource` evaluates to `reference`.
     pub(super) fn existing_stack(reference: &str, depends_on: &BTreeSet<String>) -> Self {
         let id = (ID.to_owned(), Value::Text(reference.to_owned()));
         Self {
@@ -277,7 +282,8 @@ pub(crate) fn references_in(value: &Value, found: &mut BTreeSet<Reference>) {
     }
 }
 
-/// The referenced attributes of each composite. `None` is the reference id.
+/// Maps the path of each nested template or group to the names of its attributes that are
+/// referenced. `None` represents a `get_resource` reference.
 type ReferencedAttributes<'x> = BTreeMap<&'x str, BTreeSet<Option<String>>>;
 
 /// Adds a definition to each referenced composite. `resources` must be all resources of the stack,
@@ -322,7 +328,8 @@ pub(crate) fn join(
     drop(referenced);
     blocks.record_requests(requests);
     if has_missing {
-        // Summaries do not distinguish the requests of outputs from those of resources.
+        // A reference names a missing member. Skip no blocks in that case, because a block's
+        // summary does not record whether a reference comes from an output or from a resource.
         blocks.reject_all();
     }
     for (at, definition) in definitions {
@@ -361,7 +368,8 @@ fn referenced_attributes<'x>(
     let mut referenced: ReferencedAttributes<'x> = BTreeMap::new();
     let mut open = Vec::new();
     let mut requests = Requests::default();
-    // `from` is the requesting resource, or empty for an output or a skipped block.
+    // Records a reference to an attribute or the id of `resource`. `from` names the referencing
+    // resource, and is empty if the reference comes from an output or a skipped block.
     let mut request =
         |from: &str, resource: &str, attribute: Option<&String>, open: &mut Vec<_>| {
             requests.add(blocks, from, resource, attribute);
@@ -385,8 +393,9 @@ fn referenced_attributes<'x>(
             request(from, name, None, &mut open);
         }
     }
-    // A composite with deferred properties always gets a definition, so that the stack cannot
-    // converge until it is fully expanded. Hooks need a definition too.
+    // Two kinds of composite get a definition even if nothing references them. With deferred
+    // properties, the definition keeps the stack from converging before the composite is fully
+    // expanded. With hooks, the definition carries the hooks.
     let following = composites
         .iter()
         .filter(|(_, composite)| composite.used.is_some() || composite.hooks.is_some());
@@ -395,7 +404,8 @@ fn referenced_attributes<'x>(
     for it in of_outputs.chain(blocks.skipped_requests()) {
         request("", &it.resource, it.attribute.as_ref(), &mut open);
     }
-    // A composite can reference or depend on other composites, so iterate to a fixed point.
+    // Defining a nested template or group can require attributes or ids of other such composites.
+    // Process these requests until no new request appears.
     while let Some((path, attribute)) = open.pop() {
         let composite = &composites[path];
         let mut found = BTreeSet::new();
@@ -457,7 +467,8 @@ fn definition(
     exists: &dyn Fn(&str) -> bool,
 ) -> Definition {
     let named = referenced.iter().flatten();
-    // All attributes are in memory until the definition is encoded.
+    // Hold the memory charge for each attribute value, because all values stay in memory until the
+    // definition is encoded.
     let mut held = Vec::new();
     let attributes = named.map_while(|name| {
         let value = composite.attribute(path, name, exists);
@@ -483,8 +494,8 @@ fn definition(
         .iter()
         .all(|name| name.ends_with(RESOLVER_SUFFIX))
     {
-        // The composite has no nested resource to inherit its dependencies, so add them to its own
-        // definition.
+        // The composite normally reaches its dependencies through its nested resources, which
+        // inherit them. Without nested resources, the dependencies must be added directly.
         depends_on.extend(composite.depends_on.iter().cloned());
     }
     let depends_on = depends_on.into_iter().collect();
@@ -495,9 +506,10 @@ fn definition(
     definition
 }
 
-/// Adds a rejection reason to the body of a composite. The resource then fails with that reason for
-/// as long as it is expanded with values other than the latest resolved ones. Returns `None` if
-/// `body` does not belong to a composite.
+/// Returns a copy of a nested template's or group's `body` that records why the latest values of
+/// its deferred properties were rejected. The resource fails with `reason` for as long as its
+/// contents are based on other values. Returns `None` if `body` belongs to another type of
+/// resource.
 pub fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
     let (type_name, mut properties) = body::decode_resource(body, function::resolve).ok()?;
     if type_name != TYPE {

@@ -30,7 +30,8 @@ pub fn carry_scaling_state(
     }
 }
 
-/// Carries over the last processed signal of each scaling policy that is still declared.
+/// Copies each scaling policy's last processed signal from `previous` to `values`, so that the
+/// signal is not processed again. Skips policies that the template no longer declares.
 pub(crate) fn keep_processed_signals(
     values: &mut ParameterValues,
     previous: Option<&ParameterValues>,

@@ -21,8 +21,9 @@ use super::reuse::{BlockKey, Outputs, member_runs};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::{PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec};
 
-/// The only key in the state of a new deployment group whose servers are not known yet. The state
-/// distinguishes such a group from a group that is deployed as a single resource.
+/// The state key that marks a new deployment group whose servers are not known yet. Such a group
+/// has nothing else to store, but without any state it would be mistaken for a group that is
+/// deployed as a single resource.
 const PENDING: &str = "pending";
 
 impl ResourceCompiler<'_, '_> {
@@ -44,7 +45,9 @@ impl ResourceCompiler<'_, '_> {
         true
     }
 
-    /// Records that the composite is expanded, if it is a deployment group without stored state.
+    /// Ensures that a deployment group has stored state, so that later revisions expand the group
+    /// into members. Keeps any existing state, and otherwise stores the `PENDING` marker. Does
+    /// nothing for other composites.
     pub(super) fn mark_pending(
         &self,
         nest: &CompositeKind,
@@ -98,7 +101,8 @@ impl ResourceCompiler<'_, '_> {
                 .resources
                 .saturating_sub(expanded.resources.len() + expanded.blocks.skipped_resources()),
         };
-        // `members` rejects a larger count without allocating anything.
+        // Charge the budget for the members before allocating them. A count above `max_members`
+        // costs nothing, because `group.members` rejects that count without allocating.
         let count = member_count(properties, self.context.previous, &composite.name);
         let count = if count > before.max_members { 0 } else { count };
         let config = composite.surroundings.launch_config.iter();
@@ -124,7 +128,8 @@ impl ResourceCompiler<'_, '_> {
             target.capture_group(&composite.name, found.members.individually());
             target.capture_removal_entries(&composite.name, found.listed.clone());
         }
-        // The members that a rolling update adds come first, so that they serve during the update.
+        // Move the members that a rolling update adds to the front, so that they are in service
+        // before the other members are updated. `oldest_first` saves the original order.
         let mut oldest_first = None;
         if !found.added.is_empty() {
             oldest_first = Some(found.members.names.clone());
@@ -142,7 +147,8 @@ impl ResourceCompiler<'_, '_> {
         })
     }
 
-    /// Compiles the members, except for the runs of members that are unchanged.
+    /// Compiles the members of a group. Skips each block of members that is unchanged since the
+    /// earlier compilation.
     fn compile_members(
         &mut self,
         found: &Members,
@@ -151,7 +157,9 @@ impl ResourceCompiler<'_, '_> {
         expanded: &mut ExpandedResources,
         uses: &mut Uses,
     ) -> Option<()> {
-        // A computed provider name depends on the parameters of the enclosing template.
+        // Do not reuse the members if `provider` is a function call instead of a literal name. The
+        // result depends on the enclosing template's parameters, which the block key does not
+        // cover.
         let provider = group.entry.value.get("provider").map(|node| node.text());
         let shared = (found.members.shared.as_ref()).filter(|_| provider != Some(None));
         let key = shared.and_then(|it| self.block_key(&(it, provider), group, scope, expanded));
@@ -292,7 +300,8 @@ impl ResourceCompiler<'_, '_> {
 }
 
 impl Members {
-    /// Returns the resource for which the member at `index` waits.
+    /// Returns the name of the resource that delays the member at `index` until its batch starts: a
+    /// pause, or a member of the previous batch.
     fn dependency(&self, group: &str, index: usize) -> Option<String> {
         Some(match self.batches.dependency_of(index)? {
             BatchDependency::Member(earlier) => format!("{group}/{}", self.members.names[earlier]),
@@ -300,7 +309,8 @@ impl Members {
         })
     }
 
-    /// Returns the pause before the member at `index`, if that member starts a batch.
+    /// Builds the resource that pauses the rolling update before the member at `index`. Returns
+    /// `None` unless that member is the first of a batch that follows a pause.
     fn pause(&self, group: &str, index: usize) -> Option<CompiledResource> {
         let after = self.batches.dependency_of(index)?;
         if !matches!(after, BatchDependency::Pause(_)) || !self.batches.starts_batch(index) {
@@ -311,7 +321,8 @@ impl Members {
         Some(self.batches.pause(self.dependency(group, index)?, ended))
     }
 
-    /// Extends the group's `key` with the inputs that differ between members.
+    /// Returns the block key for the members at `indices`. Extends the group's `key` with each
+    /// member's name, its batch dependency, and whether a rolling update added the member.
     fn key_of_run(&self, mut key: BlockKey, run: u64, indices: Range<usize>) -> BlockKey {
         /// Separates the fields. This byte never occurs in UTF-8.
         const END: u8 = 0xff;

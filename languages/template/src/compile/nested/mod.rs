@@ -134,8 +134,8 @@ impl CompositeKind {
         }
     }
 
-    /// Returns whether `value` is not known yet, but determines which resources the composite
-    /// contains.
+    /// Returns whether expansion must wait for `property`. That is the case if `value` is not known
+    /// yet and the property determines which resources exist, as a group's `count` does.
     fn is_deferred(&self, property: &str, value: &Value) -> bool {
         value.is_pending()
             && match self {
@@ -166,7 +166,9 @@ impl CompositeKind {
             }
             return;
         }
-        // A path into an attribute of a deployment group starts with the member's name.
+        // Leave the arguments unchanged if they are a path into the group's own attribute, not into
+        // each member's attribute. That always applies to a deployment group, where the path starts
+        // with a member name.
         let is_of_group = join::GROUP_ATTRIBUTES.contains(&attribute.as_str())
             || matches!(self, Self::Group(group) if group.is_deployment());
         if matches!(self, Self::Template(_)) || is_of_group || rest.iter().any(Value::is_pending) {

@@ -15,8 +15,9 @@ use crate::compile::resource::ResourceCompiler;
 use crate::function::Function;
 
 impl ResourceCompiler<'_, '_> {
-    /// Applies the override of a nested template to `properties`, and returns the template that
-    /// replaces `declared`, if any. Problems are reported to the collector.
+    /// Applies the changes that a client has made directly to a nested stack. Updates `properties`,
+    /// and returns the new template if the client has replaced `declared`. Problems are reported to
+    /// the collector.
     pub(super) fn override_template(
         &mut self,
         declared: &LoadedTemplate,
@@ -34,7 +35,8 @@ impl ResourceCompiler<'_, '_> {
             let loaded = self.templates.load(file, defaults, scope, self.collector);
             let loaded = loaded.map_err(|message| self.report_error(composite, "", message));
             let loaded = loaded.ok()??;
-            // The parent still declares the original template, so its files must stay stored.
+            // Keep storing the files of the original template. The override replaces that template,
+            // but the parent's source still refers to it.
             uses.files.extend(declared.included.clone());
             properties.retain(|name, _| loaded.schema.properties.contains_key(name));
             replacement = Some(loaded);
@@ -45,7 +47,8 @@ impl ResourceCompiler<'_, '_> {
         replacement.map(CompositeKind::Template)
     }
 
-    /// Applies the override of a group to its members. Problems are reported to the collector.
+    /// Updates the members in `found` with any changes that a client has made directly to the
+    /// group's nested stack. Problems are reported to the collector.
     pub(super) fn override_members(
         &mut self,
         found: &mut Members,
@@ -89,7 +92,8 @@ impl ResourceCompiler<'_, '_> {
 }
 
 impl ExpandedResources {
-    /// Stores `value` for the next revision, in the hidden parameter for `prefix` and `path`.
+    /// Saves `value` in the hidden parameter `{prefix}{path}`, from which the compilation of the
+    /// next revision can read it.
     pub(super) fn keep(&mut self, prefix: &str, path: &str, value: Json) {
         let value = ParameterValue {
             value,

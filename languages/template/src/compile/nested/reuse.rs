@@ -1,5 +1,6 @@
-//! Computes the keys of [blocks](crate::compile::blocks), and either expands a block or repeats the
-//! effects of its earlier expansion.
+//! Reuses unchanged [blocks](crate::compile::blocks) during expansion. A block's key is a digest of
+//! its inputs. If the key matches the earlier compilation, the recorded results are reused;
+//! otherwise, the block is expanded again.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -14,7 +15,8 @@ use crate::compile::blocks::{BlockId, Digest, Expansion, Hasher, member_run};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::ResourceCompiler;
 
-/// Steps that a skipped resource adds to the budget, for the composites that list the resource.
+/// Amount by which each skipped resource raises the budget's step limit. The resource is not
+/// compiled, but the enclosing templates and groups still spend steps to list it.
 const STEPS_PER_SKIPPED_RESOURCE: u64 = 100;
 
 /// The outputs of a nested template, by name.
@@ -28,8 +30,9 @@ pub(super) struct BlockKey {
     location: Digest,
 }
 
-/// Splits the members into runs. A run has no number if it cannot be a block, because other members
-/// have the same [`member_run`] or the names are not numeric.
+/// Splits `names` into runs of adjacent members with the same [`member_run`], and returns each
+/// run's number and index range. The number is `None` if the run cannot be reused as a block:
+/// either its names are not numeric, or the same number occurs in another run.
 pub(super) fn member_runs(names: &[String]) -> Vec<(Option<u64>, Range<usize>)> {
     let mut runs: Vec<(Option<u64>, Range<usize>)> = Vec::new();
     let mut counts: BTreeMap<Option<u64>, usize> = BTreeMap::new();
@@ -49,8 +52,9 @@ pub(super) fn member_runs(names: &[String]) -> Vec<(Option<u64>, Range<usize>)> 
 }
 
 impl ResourceCompiler<'_, '_> {
-    /// Returns the key for the contents of `composite`, which `inputs` describes, or `None` if no
-    /// block can start here.
+    /// Computes the key that shows whether the contents of `composite` have changed since the
+    /// earlier compilation. The key hashes `inputs`, the scope and the providers. Returns `None` if
+    /// incremental compilation is disabled or another block is still open.
     pub(super) fn block_key(
         &self,
         inputs: &impl Debug,
@@ -75,7 +79,8 @@ impl ResourceCompiler<'_, '_> {
         })
     }
 
-    /// Calls `expand`, unless `key` identifies an unchanged block.
+    /// Calls `expand` to compile a block. If `key` shows that the block is unchanged since the
+    /// earlier compilation, reuses the recorded result instead.
     pub(super) fn expand_block(
         &mut self,
         key: Option<BlockKey>,
@@ -100,7 +105,8 @@ impl ResourceCompiler<'_, '_> {
         expanded.blocks.open(&id);
         let outputs = expand(self, expanded, &mut own);
         let resources = &expanded.resources[begin..];
-        // Whether a deployment group expands depends on the deployed stack.
+        // Do not reuse a block that produced warnings or contains an unexpanded deployment group.
+        // Whether such a group expands depends on the deployed stack.
         let mut definitions = resources.iter().filter_map(|it| it.definition.as_ref());
         if self.collector.warnings() > warnings
             || definitions.any(|it| Group::named(&it.type_name).is_some())
@@ -124,7 +130,8 @@ impl ResourceCompiler<'_, '_> {
         outputs
     }
 
-    /// Records the files and parameters of a skipped block, and counts the block towards the limits.
+    /// Applies the side effects that expanding a skipped block would have had: adds the block's
+    /// files and parameters to `uses`, and counts the block towards the size limits.
     fn repeat(
         &mut self,
         earlier: &Expansion,
@@ -143,7 +150,8 @@ impl ResourceCompiler<'_, '_> {
     }
 }
 
-/// Returns the fields of an [`Expansion`] that follow from the block's resources.
+/// Builds a partial [`Expansion`] from the block's `resources`: their counts, types and outside
+/// references. The other fields have default values.
 fn describe(id: &BlockId, resources: &[CompiledResource]) -> Expansion {
     let mut expansion = Expansion::default();
     for resource in resources {

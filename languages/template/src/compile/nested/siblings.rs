@@ -22,7 +22,8 @@ const LAUNCH_CONFIG_TYPE: &str = "AWS::AutoScaling::LaunchConfiguration";
 const INPUTS_BYTES: usize = 8;
 
 impl ResourceCompiler<'_, '_> {
-    /// Returns the surroundings of the group `composite`.
+    /// Collects the information about the rest of the stack that is needed to expand the group
+    /// `composite`, such as its launch configuration.
     pub(super) fn surroundings(
         &self,
         group: Group,
@@ -47,7 +48,8 @@ impl ResourceCompiler<'_, '_> {
             found.stack_name = composite.stack_name(scope);
         }
         if group.is_deployment() && composite.update_policy.get("rolling_update").is_some() {
-            // The digest covers the bodies inside nested templates and groups.
+            // Skip no blocks, because `inputs_digest` needs the bodies of the resources inside
+            // nested templates and groups.
             expanded.blocks.reject_all();
             found.inputs = inputs_digest(properties, &siblings(scope, expanded));
         }
@@ -76,8 +78,9 @@ fn declares_several_groups(scope: Scope<'_>) -> bool {
 
 type Siblings<'e> = BTreeMap<&'e str, &'e Definition>;
 
-/// Returns the definitions of the current template and of its nested resources. Groups that read
-/// their siblings are left out, so that the result does not depend on the order of declaration.
+/// Returns the definitions compiled so far for the current template, including nested resources.
+/// Omits the groups for which `Group::reads_siblings` is true. Whether such a group is already
+/// compiled depends on the declaration order, which must not affect the result.
 fn siblings<'e>(scope: Scope<'_>, expanded: &'e ExpandedResources) -> Siblings<'e> {
     let path = scope.level.path;
     let latest = expanded.resources.iter().rev();
@@ -113,8 +116,9 @@ fn launch_config(properties: &Entries, siblings: &Siblings<'_>) -> Option<Member
     })
 }
 
-/// Returns a digest of the siblings that the properties of a deployment group reference, directly
-/// or indirectly. The servers are not inputs, because a new server needs no rollout.
+/// Returns a digest of the resources in the same template that a deployment group's properties
+/// reference, directly or indirectly. A new digest starts a rolling update. The `servers` property
+/// is excluded, because adding a server requires no such update.
 fn inputs_digest(properties: &Entries, siblings: &Siblings<'_>) -> String {
     let mut references = BTreeSet::new();
     for (_, value) in properties.iter().filter(|(name, _)| *name != SERVERS) {

@@ -40,8 +40,8 @@ impl<'a> SizeEstimator<'a> {
     /// Returns the minimum number of resources that a root-level resource expands to, not counting
     /// the resource itself.
     pub(crate) fn minimum(&mut self, resource: NodeRef<'_>) -> usize {
-        // A per-resource alias can change the type of any nested resource, so no bound can be
-        // derived.
+        // Return 0 if the environment has per-resource type aliases. Such an alias can change the
+        // type of any nested resource, so the declared types prove no minimum.
         match self.registry.has_resource_aliases() {
             true => 0,
             false => self.resource(resource, "", 0).unwrap_or(0),
@@ -65,7 +65,8 @@ impl<'a> SizeEstimator<'a> {
         };
         let count = properties.get(count)?.number()?.as_u64()?;
         let count = usize::try_from(count).ok()?;
-        // Leave an oversized count for the group to report, because its message is more specific.
+        // Give no estimate if the count alone exceeds the limit. Expanding the group reports that
+        // case with a more specific error.
         if count > self.limits.resources {
             return None;
         }

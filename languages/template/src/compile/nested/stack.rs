@@ -12,7 +12,8 @@ use super::join::CompositeContents;
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::{ResourceCompiler, StackContext};
 
-/// The attribute that holds all outputs, and the prefix of the attributes for single outputs.
+/// The attribute that holds a map of all outputs of the nested stack. A single output is the
+/// attribute `outputs.NAME`.
 const OUTPUTS: &str = "outputs";
 const STACK_NAME: &str = "stack_name";
 const MINUTE_MS: u64 = 60_000;
@@ -34,8 +35,8 @@ pub(super) static SCHEMA: LazyLock<TypeSchema> = LazyLock::new(|| {
     }
 });
 
-/// Rewrites `[stack, outputs, address]` to the attribute `outputs.address`, which depends only on
-/// that output.
+/// Rewrites the `get_attr` arguments `[stack, outputs, address]` to `[stack, outputs.address]`. The
+/// reference then depends on a single output instead of all outputs.
 pub(super) fn join_attribute_name(parts: &mut Vec<Value>) {
     if let [_, Value::Text(attribute), Value::Text(output), ..] = parts.as_slice()
         && attribute == OUTPUTS

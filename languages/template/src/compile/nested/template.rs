@@ -42,8 +42,8 @@ pub(crate) struct LoadedTemplate {
     pub(super) condition_parameters: BTreeSet<String>,
     /// The template file and all of its includes, even those that are currently unused.
     pub(super) included: Files,
-    /// Estimated size of the whole template as values, in bytes. Approximates the amount of data
-    /// processed for each instance.
+    /// Estimated size of the whole template if converted to `Value`s, in bytes. Approximates how
+    /// much data the compiler processes for each resource that uses the template.
     pub(super) footprint: usize,
 }
 
@@ -174,7 +174,8 @@ impl TemplateCache {
             // A parameter that `parameter_defaults` supplies need not be given as a property.
             for (name, property) in &mut loaded.schema.properties {
                 property.required &= defaults.get(name).is_none_or(|it| it.value.is_null());
-                // A null property selects the default, if there is one.
+                // If the parameter has a default, treat an explicit null as unset, so that the
+                // default applies.
                 property
                     .null
                     .take_if(|_| !property.required || property.default.is_some());
@@ -201,8 +202,9 @@ impl LoadedTemplate {
         let mut reporter = Reporter { collector, source };
         let tree = translate_legacy(tree, scope.limits, &mut reporter)?;
         let footprint = tree.root().footprint();
-        // The tree stays in memory for use by all instances. A tree node needs a quarter as much
-        // memory as a value.
+        // Charge the syntax tree to the memory budget, because the tree is cached for all instances
+        // of the template. `footprint` measures the template as `Value`s, and tree nodes need a
+        // quarter of that memory.
         if let Err(exhausted) = budget::retain(text.len() + footprint / 4) {
             reporter.error(tree.root(), "", exhausted);
             return None;
@@ -255,7 +257,8 @@ impl LoadedTemplate {
         let mut properties = required.map(|(name, _)| ("Required property", name));
         let mut attributes = facade.attributes.keys().map(|name| ("Attribute", name));
         let is_declared = |name: &String| self.schema.properties.contains_key(name);
-        // Every resource has the `show` attribute implicitly.
+        // The template need not declare an output named `show`, because every resource has that
+        // attribute implicitly.
         let has_attribute =
             |name: &String| name == "show" || self.schema.attributes.contains_key(name);
         let lacking = properties.find(|(_, name)| !is_declared(name));
@@ -334,7 +337,7 @@ impl LoadedTemplate {
 fn direct_includes(path: &str, content: &[u8], scope: Scope<'_>) -> Vec<String> {
     let text = std::str::from_utf8(content).ok();
     let text = text.filter(|_| is_template_file(path));
-    // A syntax error is reported when the file is compiled.
+    // Ignore syntax errors here. The compiler reports them when it loads the file as a template.
     let used =
         text.and_then(|text| files::files_used(SourceText { name: path, text }, scope.limits).ok());
     let used = used.into_iter().flatten();
@@ -347,7 +350,7 @@ fn direct_includes(path: &str, content: &[u8], scope: Scope<'_>) -> Vec<String> 
 /// `condition` of a resource or output, and in `if`.
 fn find_condition_parameters(tree: &Tree) -> BTreeSet<String> {
     let mut found = BTreeSet::new();
-    // Each entry holds a node and a flag that says whether it is inside a condition.
+    // The nodes still to visit, each with a flag that is true if the node is inside a condition.
     let mut open = vec![(tree.root(), false)];
     while let Some((node, in_condition)) = open.pop() {
         open.extend(
@@ -382,8 +385,8 @@ fn schema(declared: &[Declaration], sections: &Sections<'_>) -> TypeSchema {
             ParameterKind::String => Kind::String,
             ParameterKind::Number => Kind::Number,
             ParameterKind::Boolean => Kind::Boolean,
-            // These types also accept comma-separated or JSON strings, which parameter resolution
-            // parses.
+            // Accept any value here. These parameter types can also be given as a comma-separated
+            // or JSON string, which is parsed later when the parameter is resolved.
             ParameterKind::CommaDelimitedList | ParameterKind::Json => Kind::Any,
         };
         let schema = PropertySchema {

@@ -1,8 +1,11 @@
-//! Provider configurations that read resources or data sources.
+//! Handles provider configurations that read attributes of resources or data sources.
 //!
-//! The public expressions are stored in each body, and their references are fingerprinted like those
-//! of properties. The secret expressions are stored with the provider's other secrets. Their sources
-//! are only ordering dependencies, so a new token changes no resource.
+//! Non-secret expressions are stored in the body of each resource that uses the provider. As with a
+//! property, a change in a referenced value changes the resource's fingerprint.
+//!
+//! Secret expressions are stored with the provider's other secrets. The resources that these
+//! expressions read are dependencies for ordering only, so a renewed access token updates no
+//! resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,9 +27,9 @@ use crate::tree::NodeRef;
 pub(crate) struct Expressions {
     pub(super) public: Entries,
     pub(super) secret: Entries,
-    /// The values that `public` reads.
+    /// The resource ids and attributes that the expressions in `public` reference.
     pub(crate) references: BTreeSet<Reference>,
-    /// The values that `secret` reads.
+    /// The resource ids and attributes that the expressions in `secret` reference.
     pub(super) secret_references: BTreeSet<Reference>,
 }
 
@@ -51,7 +54,8 @@ impl Expressions {
         self.public.is_empty() && self.secret.is_empty()
     }
 
-    /// Returns the resources that only the secret expressions read.
+    /// Returns the names of the resources that the provider's secret settings reference and its
+    /// public settings do not.
     pub(crate) fn secret_sources(&self) -> impl Iterator<Item = &String> {
         let sources = self.secret_references.iter().map(|it| &it.resource);
         sources.filter(|name| self.references.iter().all(|it| it.resource != **name))
@@ -67,7 +71,8 @@ impl Expressions {
         1 + body::resource_depth(&self.public).max(body::resource_depth(&self.secret))
     }
 
-    /// Returns a text that identifies the expressions without revealing a secret.
+    /// Encodes the public expressions, and the names that the secret expressions reference. The
+    /// result identifies the expressions, but contains no secret values.
     pub(super) fn identity(&self) -> Vec<u8> {
         let name = |it: &Reference| {
             let parts = [&it.resource].into_iter().chain(&it.attribute);
@@ -78,8 +83,9 @@ impl Expressions {
     }
 }
 
-/// Removes the pending values from `config`, and returns the public and the secret ones. `pointer`
-/// is the position of `config`, and `in_secret` is set below a key that holds secrets.
+/// Removes the values that depend on resources from `config`, and returns them as `(public,
+/// secret)`. `pointer` is the JSON pointer of `config` in the whole configuration. `in_secret` is
+/// true if the name of an enclosing key indicates a secret.
 fn take_pending(
     config: &mut Entries,
     pointer: &mut String,
@@ -100,8 +106,9 @@ fn take_pending(
             config.insert(key, value);
         } else if in_secret
             || has_secret(&value)
-            // Some clusters report their address inside a secret attribute. The address must be
-            // fingerprinted anyway, so that objects follow the cluster.
+            // A location, such as the address of a target cluster, stays public even if it is read
+            // from a secret attribute. Only public values are fingerprinted, and objects must
+            // follow the cluster when its address changes.
             || (!is_location(pointer) && reads_secret(&value, resources))
         {
             secret.insert(key, value);
@@ -156,8 +163,9 @@ impl Providers {
         providers.flat_map(|provider| &provider.expressions.secret_references)
     }
 
-    /// Returns a pseudo-output with the references of the secret expressions. A nested template
-    /// reports only the outputs that a definition or an output references.
+    /// Returns a dummy output that has the same references as the providers' secret settings. A
+    /// nested template exposes only the outputs that a definition or an output references, so those
+    /// settings could not read them otherwise.
     pub(crate) fn secret_readers(&self) -> Option<CompiledOutput> {
         let references: Vec<Reference> = self.secret_references().cloned().collect();
         (!references.is_empty()).then(|| CompiledOutput {
@@ -168,8 +176,9 @@ impl Providers {
         })
     }
 
-    /// Ignores changes of the data source attributes that serve only as provider secrets. A token
-    /// differs at every read, which is not drift.
+    /// Ignores changes to the data source attributes that are used only in the secret settings of
+    /// providers. Such an attribute is typically an access token, which differs on every read and
+    /// must not count as drift.
     pub(crate) fn ignore_renewals(
         &self,
         resources: &mut [CompiledResource],

@@ -8,10 +8,10 @@ use anneal_definition::{Limits, ParameterValue, ParameterValues};
 use crate::function::Function;
 use crate::tree::{NodeRef, Tree};
 
-/// Copies the current secrets into the parameter values of the revision being rolled back to. The
-/// current secrets are needed because passwords may have been rotated since that revision, and the
-/// rollback must still delete newer objects. `texts` holds the head and the environment of the
-/// target revision.
+/// Prepares a rollback by copying the current provider secrets from `now` into `values`, the
+/// parameters of the target revision. Passwords may have been rotated since that revision, and the
+/// rollback also needs credentials to delete newer objects. `texts` holds the target revision's
+/// head (the template without resources) and environment.
 pub fn carry_provider_secrets(
     values: &mut ParameterValues,
     now: &ParameterValues,

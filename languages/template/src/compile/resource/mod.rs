@@ -65,18 +65,21 @@ const MAX_NAME_CHARS: usize = 255;
 /// Estimated memory usage of a compiled resource in bytes, excluding its body, source and files.
 const RESOURCE_BYTES: usize = 600;
 
-/// The result of the first pass over a resource, which runs before any resource is compiled.
+/// A resource whose condition and type are resolved, but whose properties are not compiled yet. All
+/// resources of a template are outlined before any is compiled.
 pub(crate) struct Outline<'t, 'a> {
     pub(crate) name: &'t str,
     pub(crate) entry: Entry<'t>,
     pub(crate) state: ResourceKind<'a>,
     /// The parameters that the resource's condition depends on.
     parameters: BTreeSet<String>,
-    /// The existing stack that the resource refers to.
+    /// The existing stack that the resource refers to, if the resource is an `OS::Heat::Stack` with
+    /// an `external_id`.
     source_stack: Option<Rc<SourceStack>>,
 }
 
-/// The classification of a resource after the first pass.
+/// The result of resolving a resource's condition and type, which happens before any properties are
+/// compiled.
 pub(crate) enum ResourceKind<'a> {
     /// The resource is invalid, and the error has been reported.
     Invalid,
@@ -107,7 +110,8 @@ impl Outline<'_, '_> {
     }
 }
 
-/// Returns `outlines` in source order, except that groups that read their siblings come last.
+/// Returns `outlines` in source order, except for groups whose expansion needs the compiled
+/// definitions of other resources in the template. Those groups come last.
 pub(crate) fn in_compile_order<'x, 't, 'a>(
     outlines: &'x [Outline<'t, 'a>],
 ) -> impl Iterator<Item = &'x Outline<'t, 'a>> {
@@ -343,7 +347,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 let definition = spec.definition(type_name.clone(), provider);
                 (Some(definition), spec.uses)
             }
-            // The definition of a composite is built later from its contents.
+            // A nested template or group has no definition yet. `join` builds the definition after
+            // the nested resources have been compiled.
             ResourceKind::Composite(_) => (None, Uses::default()),
         };
         let meta = definition.as_ref().map(|definition| &definition.meta);
@@ -456,7 +461,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             }
             return None;
         }
-        // Each resource stores its own copy of an included file.
+        // Count the included files for every resource, because each resource stores its own copy.
         let files = resource.fragment.files.iter();
         let files: usize = files.map(|file| file.content.len()).sum();
         if !limits.memory.grants(RESOURCE_BYTES + both + files) {

@@ -11,7 +11,9 @@ use crate::field_path::FieldPath;
 const KEY: &str = "external_id";
 
 impl<'a> ResourceCompiler<'a, '_> {
-    /// Sets [`Outline::source_stack`], or makes the outline invalid if the stack cannot be read.
+    /// Looks up the existing stack that an `OS::Heat::Stack` names in `external_id`, and stores the
+    /// result in [`Outline::source_stack`]. Marks the resource as invalid if the stack cannot be
+    /// read.
     pub(super) fn resolve_source_stack(&mut self, outline: &mut Outline<'_, 'a>, scope: Scope<'_>) {
         let ResourceKind::Composite(CompositeKind::Stack) = outline.state else {
             return;

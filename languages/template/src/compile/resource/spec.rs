@@ -120,8 +120,8 @@ impl<'a> ResourceCompiler<'a, '_> {
     }
 }
 
-/// Reads the properties of a placeholder. Heat never evaluates them, so a property that names an
-/// unknown parameter is omitted with a warning.
+/// Reads the properties of an `OS::Heat::None` resource. Heat never evaluates these properties, so
+/// a property that uses an unknown parameter is omitted with a warning instead of causing an error.
 fn read_unused<'t>(
     section: Option<Entry<'t>>,
     resource: Entry<'t>,

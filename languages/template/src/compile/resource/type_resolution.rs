@@ -74,7 +74,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                     let facade = overridden.as_deref().unwrap_or(type_name);
                     let (source, position) = (self.source, node.position());
                     match self.check_facade(&loaded, type_name, facade, scope) {
-                        // Earlier releases did not check this case, and their stacks must compile.
+                        // Only warn if an existing stack uses an incompatible template in a
+                        // per-resource alias. Earlier releases did not check such aliases, and the
+                        // stacks that they accepted must still compile.
                         Some(message)
                             if overridden.is_some() && self.context.previous.is_some() =>
                         {
@@ -97,7 +99,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             };
         }
         // An alias to a template is ignored inside that template, so that the template can wrap the
-        // type it overrides.
+        // type it overrides. If the type is unknown without the alias, report the include cycle
+        // that the alias would cause.
         if let Ok(target) = registry.resolve(resource, type_name)
             && let Some((target, _)) = files::find(scope.files, scope.level.folder, &target)
             && let Some(cycle) = include_cycle(chain, target, scope.files)
@@ -118,7 +121,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             )
         };
         if provider_of(&resolved).is_some() && self.context.providers.has_problem() {
-            // The type may belong to a provider whose error has already been reported.
+            // Do not report the type as unknown: it may belong to a provider whose declaration is
+            // invalid, and that error has already been reported.
             return ResourceKind::Invalid;
         }
         let hosted = self.context.catalog.plugin_type_names();
@@ -139,8 +143,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         ResourceKind::Invalid
     }
 
-    /// Checks that `template` can stand in for `facade`, which is the resource type or template
-    /// that `type_name` would otherwise resolve to.
+    /// Checks that `template` has the properties and attributes needed to replace `facade`. The
+    /// facade is the resource type or template file that `type_name` would resolve to without the
+    /// alias to `template`.
     fn check_facade(
         &mut self,
         template: &LoadedTemplate,

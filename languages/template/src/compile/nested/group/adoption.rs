@@ -14,12 +14,13 @@ use crate::environment::is_template_file;
 /// numbering is stored as a removed member, so this also bounds the size of the removed list.
 const MAX_MEMBER_NUMBER: u64 = 100_000;
 
-/// Records in `values` that the exported resource `group` contains `members`, oldest first. Returns
-/// the names that the members have after adoption, which are the same.
+/// Builds the stored state of `group`, which is being adopted from an exported stack, and adds the
+/// state to `values`. `members` lists the member names, oldest first. Returns these names, which
+/// adoption does not change.
 ///
-/// An export does not always reveal a group's type, for example inside a nested template. A
-/// resource of unknown type therefore gets the state of every kind of group. The compiler reads
-/// only the keys of the actual type.
+/// An export does not always include a group's type, for example inside a nested template. In that
+/// case, the state gets the keys of every group type, and the compiler reads only the keys of the
+/// actual type.
 pub fn adopt_group(
     values: &mut ParameterValues,
     group: &str,

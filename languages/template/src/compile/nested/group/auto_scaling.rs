@@ -92,8 +92,9 @@ impl MemberNumbers {
         self.members = survivors.into_iter().collect();
     }
 
-    /// Writes the numbers to `state`, omitting fields that can be derived from `first` and `size`.
-    /// A consecutively numbered group therefore has the same stored bytes in every release.
+    /// Writes the member numbers and the next unused number to `state`, unless they follow from the
+    /// `first` and `size` fields. Omitting them keeps the stored bytes of a consecutively numbered
+    /// group the same in every release.
     fn write(&self, state: &mut Json) {
         if self.has_gaps() {
             state[MEMBERS] = json!(self.members);
@@ -118,7 +119,8 @@ pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
 
 /// Initializes `state` for an adopted group whose members keep their `names`, oldest first.
 pub(super) fn adopt_named(names: &[String], state: &mut Json) {
-    // Start after the number in any name such as `3-1f0c9a2e`, so that no new member reuses it.
+    // An adopted name may start with a number, as in `3-1f0c9a2e`. Assign numbers above the highest
+    // such number, so that no new member reuses it.
     let number = |name: &String| name.split('-').next()?.parse::<u32>().ok();
     let highest = names.iter().filter_map(number).max();
     let numbers = (highest.map_or(0, |number| u64::from(number) + 1)..).take(names.len());
@@ -171,7 +173,9 @@ impl Size {
             true => present,
             false => requested_size(state, desired).unwrap_or(min),
         };
-        // As in Heat, lowering `min_size` does not remove the members that raising it added.
+        // Unless a new size was requested, keep at least the current number of members. As in Heat,
+        // raising `min_size` and then lowering it again therefore leaves the added members in
+        // place.
         let members = match is_changed || state.number(SCALED_TO).is_some() {
             true => requested,
             false => requested.max(present),
@@ -187,7 +191,8 @@ impl Size {
     }
 }
 
-/// Computes the members of a scaling group. A change of the digest `zones` replaces the group.
+/// Computes the members of a scaling group. `zones` is a digest of the group's availability zones.
+/// If the digest has changed, the group is replaced.
 pub(super) fn members(
     given: &GroupProperties<'_>,
     zones: Option<String>,
@@ -218,7 +223,8 @@ pub(super) fn members(
         SCALED_MS: state.number(SCALED_MS),
     });
     if exchanged.is_some() {
-        // The added members keep the group in service, so the batches need not be smaller.
+        // The rolling update adds members to satisfy `min_in_service`. Clear the setting, so that
+        // it does not also reduce the batch size.
         updates["min_in_service"] = Json::Null;
     }
     let mut batches = Batches::of(&member, size.members, &updates, continued, &mut now);
@@ -262,7 +268,8 @@ pub(super) fn members(
     })
 }
 
-/// Returns whether the availability zones have changed, given their digest.
+/// Returns whether the group must be replaced because `zones`, the digest of its availability
+/// zones, has changed. Fails if `restricted_actions` forbids the replacement.
 fn is_replaced(zones: Option<&str>, before: &PreviousGroup<'_>) -> GroupResult<bool> {
     let stored = before.state.and_then(|state| state[ZONES].as_str());
     let is_changed = zones.zip(stored).is_some_and(|(new, old)| new != old);
@@ -313,7 +320,8 @@ pub(in crate::compile::nested) fn keep_across_rollback(
     let restored = Json::Object(earlier.clone());
     let next = MemberNumbers::read(&StoredGroupState(Some(present))).next;
     if next > MemberNumbers::read(&StoredGroupState(Some(&restored))).next {
-        // Keep the key order that `members` writes, because stored values are compared as bytes.
+        // Remove `LAST_SCALING` and append it again after `NEXT`, to match the key order that
+        // `members` writes. The order matters because stored values are compared as bytes.
         let last = earlier.shift_remove(LAST_SCALING);
         earlier.insert(NEXT.to_owned(), next.into());
         if restored["size"] == 0 {

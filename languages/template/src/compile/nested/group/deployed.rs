@@ -35,8 +35,9 @@ impl Deployed<'_> {
         found.unwrap_or_else(|| path.to_owned())
     }
 
-    /// Returns whether the deployment group at `path` expands to a deployment per server. A group
-    /// that is deployed as a single resource stays one, because new members would run again.
+    /// Returns whether the deployment group at `path` expands to a deployment resource per server.
+    /// A group that already exists as a single resource is not expanded, because creating the
+    /// members would run the deployments again.
     pub(crate) fn expands_deployments(
         &self,
         path: &str,
@@ -46,7 +47,8 @@ impl Deployed<'_> {
         let state = previous.and_then(|all| all.get(&format!("{GROUP_STATE_PREFIX}{stored}")));
         let is_expanded = state.map(|state| state.value[SINGLE] != true);
         let Some(stack) = self.groups else {
-            // A whole template without a previous revision is being validated as a new stack.
+            // No deployed stack is available. Assume a new stack if no previous revision exists and
+            // a whole template is being validated, in which case `former_names` is set.
             let is_new = previous.is_none() && self.former_names.is_some();
             return is_expanded.unwrap_or(is_new);
         };

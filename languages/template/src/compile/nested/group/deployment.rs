@@ -10,16 +10,19 @@ use crate::function::Function;
 
 /// The property that maps member names to server ids.
 pub(in crate::compile::nested) const SERVERS: &str = "servers";
-/// The attributes that collect the results of all deployments. Each is the plural of a member's
-/// attribute.
+/// The group attributes that collect a result from every deployment. For example, `deploy_stdouts`
+/// collects each member's `deploy_stdout`.
 pub(in crate::compile::nested) const ATTRIBUTES: [&str; 3] =
     ["deploy_stdouts", "deploy_stderrs", "deploy_status_codes"];
-/// The state key for the names of adopted members. Stored until the server ids are known.
+/// The key in a deployment group's stored state that lists the members adopted from an exported
+/// stack. The list is needed only until the server ids are known.
 pub(super) const ADOPTED: &str = "adopted";
-/// The state key that marks a group that was exported as a single resource.
+/// The key in a deployment group's stored state that is set if the exported stack listed the group
+/// as a single resource. Such a group is not expanded into members.
 pub(super) const SINGLE: &str = "single";
 
-/// Returns the member attribute that the group attribute `name` collects.
+/// Maps a group attribute to the member attribute that it collects, for example `deploy_stdouts` to
+/// `deploy_stdout`. Returns other names unchanged.
 pub(in crate::compile::nested) fn member_attribute(name: &str) -> &str {
     match ATTRIBUTES.contains(&name) {
         true => name.trim_end_matches('s'),
@@ -54,8 +57,9 @@ pub(super) fn members(
         properties: shared,
         metadata: Value::Null,
     };
-    // The config is usually a reference, which stays the same when the config's text changes. The
-    // digest of the referenced resources starts a rollout in that case.
+    // Editing the software config must start a rolling update. However, the member definition
+    // usually holds only a reference to the config, and so does not change. Add the digest of the
+    // referenced resources to make the edit visible.
     let rolled_out = Member {
         metadata: Value::Text(previous.surroundings.inputs.clone()),
         ..member.clone()
@@ -92,8 +96,9 @@ pub(super) fn members(
     })
 }
 
-/// Returns a value for the `servers` of the adopted group at `path`, for as long as the real value
-/// is unknown. Without their declarations, the members would be created and run again.
+/// Returns a provisional `servers` map for the adopted deployment group at `path`, for use until
+/// the real value is known. The map has an entry for each adopted member. If these members were not
+/// declared, their deployments would be created and run again.
 pub(in crate::compile::nested) fn adopted_servers(path: &str, state: &Json) -> Option<Value> {
     let names = StoredGroupState(Some(state)).names(ADOPTED);
     let resolver = format!("{path}{RESOLVER_SUFFIX}");

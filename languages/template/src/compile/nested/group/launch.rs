@@ -11,7 +11,8 @@ use crate::compile::nested::batches::short_digest;
 pub(in crate::compile::nested) const LAUNCH_CONFIG: &str = "LaunchConfigurationName";
 /// The attribute that lists the addresses of the members.
 pub(in crate::compile::nested) const INSTANCE_LIST: &str = "InstanceList";
-/// The properties that determine the size, and their counterparts in the translated group.
+/// Maps each size property of a group with a launch configuration to the equivalent property of
+/// `OS::Heat::AutoScalingGroup`.
 pub(in crate::compile::nested) const SIZES: [(&str, &str); 6] = [
     ("MinSize", "min_size"),
     ("MaxSize", "max_size"),
@@ -39,7 +40,8 @@ pub(super) fn members(
     translated.insert("resource".to_owned(), member(properties, previous)?);
     let updates = rolling_updates(group, update_policy)?;
     translated.insert("rolling_updates".to_owned(), Value::from_json(&updates));
-    // A value that is known only after apply may be unchanged, so it never replaces the group.
+    // A change of availability zones replaces the group. Ignore zones that are known only after
+    // apply, because they may turn out to be unchanged.
     let zones = properties.get("AvailabilityZones");
     let zones = zones.filter(|zones| !zones.is_pending());
     let zones = zones.map(|it| short_digest(it.to_json().to_string().as_bytes(), ZONES_BYTES));

@@ -8,14 +8,17 @@ use super::{Member, indexed, substitute_index};
 #[derive(Debug, Default, PartialEq)]
 pub(in crate::compile::nested) struct MemberList {
     pub(in crate::compile::nested) names: Vec<String>,
-    /// The definition of all members, and the variable that each member replaces with its name.
+    /// The definition that all members share, and the placeholder in that definition (such as
+    /// `%index%`) that each member replaces with its own name.
     pub(in crate::compile::nested) shared: Option<(Member, String)>,
     /// The definition of each member. Empty if `shared` is set.
     individual: Vec<Member>,
 }
 
 impl MemberList {
-    /// Creates members from a single `definition`. An empty `variable` replaces nothing.
+    /// Creates members that all share `definition`. Each member replaces the placeholder
+    /// `variable`, such as `%index%`, with its own name. An empty `variable` disables the
+    /// substitution.
     pub(super) fn uniform(names: Vec<String>, definition: Member, variable: &str) -> Self {
         Self {
             names,
@@ -37,7 +40,8 @@ impl MemberList {
         }
     }
 
-    /// Gives each member its own definition. The caller must not change the names.
+    /// Returns the members for editing, after copying any shared definition to each member. The
+    /// caller must not change the members' names.
     pub(in crate::compile::nested) fn individually(&mut self) -> &mut [Member] {
         if self.shared.is_some() {
             *self = (0..self.names.len()).map(|at| self.get(at)).collect();

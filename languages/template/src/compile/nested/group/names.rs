@@ -1,8 +1,9 @@
 //! Names the members of a scaling group.
 //!
-//! A member's name is its number, unless the group's state records another name. Clients such as
-//! Tacker find a member by its name alone, so new members of a group in Heat's form get a suffix
-//! if the stack has several groups. A name never changes once a member has it.
+//! By default, a member's name is its number. However, clients such as Tacker look up a member by
+//! name without specifying the group. If a stack has several groups, the new members of a
+//! Heat-compatible group therefore get a suffix, as in `7-1f0c9a2e`. The group's state records
+//! these names, and a member's name never changes.
 
 use std::collections::BTreeMap;
 
@@ -11,12 +12,14 @@ use serde_json::{Map, Value as Json};
 use super::{GroupResult, PreviousGroup};
 use crate::compile::nested::batches::{ROLLOUT, short_digest};
 
-/// The state key for the names that are not just the member's number, by number.
+/// The key in a group's stored state that maps member numbers to names. Members that are named by
+/// their number alone are not listed.
 pub(super) const NAMES: &str = "names";
-/// The state key that is set if `resource.N` selects a member by its position, as in Heat. Other
-/// groups select by number.
+/// The key in a group's stored state that is set if the attribute `resource.N` means the member at
+/// position `N`, as in Heat. Without the key, `resource.N` means the member numbered `N`.
 pub(super) const BY_POSITION: &str = "by_position";
-/// The state key that is set if the group has Heat's form, so that new members may get a suffix.
+/// The key in a group's stored state that is set if the group follows Heat's conventions. The names
+/// of new members may then get a suffix that makes them unique in the stack.
 const UNIQUE: &str = "unique";
 /// Length of the suffix of a unique name, in bytes before hex encoding.
 const SUFFIX_BYTES: usize = 4;
@@ -24,11 +27,13 @@ const SUFFIX_BYTES: usize = 4;
 /// The names of a group's members.
 pub(super) struct MemberNames {
     pub(super) names: Vec<String>,
-    /// Maps the `N` of `resource.N` to a member name, where the two differ.
+    /// Maps `N` in the attribute `resource.N` to the name of the selected member. Has no entry if
+    /// the member's name is `N` itself.
     pub(super) selectors: BTreeMap<String, String>,
 }
 
-/// Returns the recorded name of the existing member `number`, or `None` if the name is the number.
+/// Returns the name that the group's state records for the member `number`, such as `7-1f0c9a2e`.
+/// Returns `None` if the member is named by its number alone.
 pub(super) fn stored<'k>(before: &PreviousGroup<'k>, number: &str) -> Option<&'k str> {
     before.state?[NAMES][number].as_str()
 }

@@ -11,9 +11,10 @@ use crate::compile::nested::batches::short_digest;
 
 /// The property that lists the members to remove.
 pub(in crate::compile::nested) const REMOVAL_POLICIES: &str = "removal_policies";
-/// The only key of a removal policy.
+/// The only key allowed in an item of `removal_policies`. Its value lists the members to remove.
 const RESOURCE_LIST: &str = "resource_list";
-/// The key under which a group stores [`Removals::resolved`].
+/// The key in a group's stored state that records which member each reference in `removal_policies`
+/// removed. See [`Removals::resolved`].
 pub(super) const RESOLVED: &str = "resolved";
 
 /// The result of applying `removal_policies`.
@@ -23,9 +24,10 @@ pub(super) struct Removals {
     pub(super) members: Vec<String>,
     /// The names of removed members, which are not reused.
     pub(super) removed: BTreeSet<String>,
-    /// Maps the digest of each listed reference to the member that it removed. The mapping is
-    /// stored because a reference cannot be resolved after its member is deleted. The key is a
-    /// digest because a reference may be secret.
+    /// Records which member each `removal_policies` entry removed, for entries that use a reference
+    /// (such as a physical id) instead of a name. The map is stored because a reference cannot be
+    /// resolved once its member is deleted. Keys are digests of the references, which may be
+    /// secret.
     pub(super) resolved: BTreeMap<String, String>,
     /// All entries of `removal_policies`.
     pub(super) listed: BTreeSet<String>,
@@ -73,9 +75,10 @@ pub(super) fn apply(
         let references = deployed.references(before.path, &existing);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
     }
-    // Exports and older stacks do not record which member a reference removed, so an unresolved
-    // reference could stand for any removed name. Keep all of those names removed, because reusing
-    // one would delete the highest-numbered member.
+    // An entry can identify a member by a reference, such as its physical id. Exports and older
+    // stacks do not record which member such an entry removed, so an unresolved entry could mean
+    // any removed member. Keep all those names removed: reusing a name would push the
+    // highest-numbered member out of the group.
     let is_unresolved = |entry: &String| {
         entry.parse::<usize>().is_err() && !removals.resolved.contains_key(&digest(entry))
     };
@@ -104,10 +107,11 @@ impl Removals {
         self.resolved.insert(digest(reference), member.to_owned());
     }
 
-    /// Removes the member that `entry` references. Returns false if no member matches.
+    /// Removes the member that the `removal_policies` item `entry` identifies by a reference, such
+    /// as an id or an address. Returns `false` if no member matches.
     ///
-    /// A reference removes a member only in the revision that first lists it. Otherwise an
-    /// unchanged template could delete a member, for example a new member that happens to get an
+    /// An entry can remove a member only in the revision that adds the entry; a later match is only
+    /// a warning. Otherwise, an unchanged template could delete a new member that happens to get an
     /// address from an old entry.
     fn match_reference(&mut self, entry: &str, references: &MemberReferences, label: &str) -> bool {
         let Some(member) = references.members.get(entry) else {
@@ -124,8 +128,9 @@ impl Removals {
         true
     }
 
-    /// Fills the group with the lowest-numbered names that are neither removed nor `listed`. Listed
-    /// names are skipped because the next update would delete such a member.
+    /// Adds members with the lowest numbers that were not removed, until the group has `count`
+    /// members. Skips the names in `listed`, which `removal_policies` lists, because the next
+    /// update would delete such a member.
     fn choose_members(&mut self, count: usize, listed: &BTreeSet<String>) {
         for name in all_names() {
             if self.members.len() == count {
@@ -145,7 +150,8 @@ fn number_of(name: &str) -> Option<usize> {
     (name.parse().ok()).filter(|number: &usize| number.to_string() == name)
 }
 
-/// Returns the number that follows the last of `count` members.
+/// Returns the exclusive upper bound of the member numbers, if `count` members are numbered from 0
+/// and skip `removed`. For example, 3 members without number 1 are 0, 2 and 3, so the result is 4.
 fn end_of_numbers(count: usize, removed: &BTreeSet<String>) -> usize {
     let removed: BTreeSet<usize> = removed.iter().filter_map(|name| number_of(name)).collect();
     let skip = |end, number| end + usize::from(number < end);
@@ -167,8 +173,8 @@ fn entries(
             let message = "each policy must be a map whose `resource_list` is a list".to_owned();
             return Err((REMOVAL_POLICIES, message.into()));
         };
-        // These are only warnings, because templates that are already deployed must continue to
-        // compile.
+        // Unknown keys and null entries cause warnings instead of errors, because deployed
+        // templates that contain them must continue to compile.
         if policy.as_object().is_some_and(|keys| keys.len() > 1) {
             warnings.push("keys other than `resource_list` are ignored".to_owned());
         }

@@ -1,18 +1,22 @@
 //! Computes how many members a rolling update adds to a scaling group to honour `min_in_service`.
 //!
-//! The added members are created first and stay in the group. The same number of existing members
-//! keeps its definition, and is deleted when the update has finished.
+//! The new members are created first and stay in the group. To restore the group's size, an equal
+//! number of old members are deleted when the update has finished. Those old members are not
+//! updated.
 
 use serde_json::Value as Json;
 
-/// Returns the number of existing members that a rolling update exchanges for new members, or
-/// `None` if `policy` requires no member to stay in service. The group has `present` members before
-/// the update, and `size` members afterwards.
+/// Returns how many members a rolling update must create first to satisfy `min_in_service`. The
+/// same number of old members is deleted afterwards. Returns `None` if `policy` requires no member
+/// to stay in service. The group has `present` members before the update, and `size` members
+/// afterwards.
 pub(super) fn exchanged_members(policy: &Json, present: usize, size: usize) -> Option<usize> {
     let number = |name: &str| usize::try_from(policy[name].as_u64()?).ok();
     let in_service = number("min_in_service")?.min(present).min(size);
     let batch_size = number("max_batch_size").unwrap_or(1).max(1).min(size);
-    // Members that a resize adds or removes also serve during the update.
+    // The update needs `in_service` members plus a batch. The larger of the old and new size is
+    // already available, because members that a resize adds or removes are in service during the
+    // update.
     (in_service > 0).then(|| (in_service + batch_size).saturating_sub(present.max(size)))
 }
 

@@ -1,7 +1,8 @@
-//! Handles references to an output of a nested template that cannot be evaluated.
+//! Handles references to a nested template's output whose evaluation fails.
 //!
-//! A composite fails if one of its referenced attributes fails. To keep the stack working, an
-//! output that references a failed output fails itself, and no longer references the composite.
+//! The resource that represents a nested template fails if any of its referenced outputs fails. A
+//! reference from a parent's output should not break the stack in this way. The parent's output is
+//! therefore replaced with the same error, which removes the reference.
 
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, Reference, body};
@@ -54,7 +55,8 @@ impl ExpandedResources {
         }
     }
 
-    /// Returns the index of the first resource that needs a failed nested output, and the error.
+    /// Finds the first resource that references a nested template's output whose evaluation failed.
+    /// Returns the resource's index and the output's error.
     pub(crate) fn find_needed_output_error(&self) -> Option<(usize, String)> {
         self.resources
             .iter()

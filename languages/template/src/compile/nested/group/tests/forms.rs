@@ -1,11 +1,13 @@
-//! Tests how a scaling group of the Heat API differs from a group of the other interfaces.
+//! Tests how a scaling group behaves differently depending on whether it was created through the
+//! Heat API.
 
 use anneal_definition::nested::{COOLDOWN, MemberHealth, MemberReferences};
 
 use super::*;
 use crate::compile::nested::batches::BatchDependency;
 
-/// A stack in which member 2 is broken, and the interface that submits the stack.
+/// A fake deployed stack in which group member 2 is broken. `is_heat` selects whether the
+/// submission comes from the Heat API or the CLI.
 struct Caller {
     is_heat: bool,
 }
