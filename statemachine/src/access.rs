@@ -74,12 +74,14 @@ pub struct Token {
     /// revoked.
     pub expires_ms: Option<u64>,
     pub created_by: Option<Text>,
-    /// The identity that the token counts as in reviews. `None` if the token has its own identity.
+    /// The identity on whose behalf the token acts in plan reviews. If `None`, the token counts as
+    /// a separate identity.
     pub owner: Option<Text>,
 }
 
 impl Token {
-    /// Whether the token has an owner or the planner role, which earlier releases cannot store.
+    /// Returns whether the token uses a plan review feature: an `owner` or the planner role.
+    /// Earlier releases cannot store such a token.
     pub(crate) const fn uses_reviews(&self) -> bool {
         let mut grants: &[Grant] = &self.grants;
         while let [grant, rest @ ..] = grants {
@@ -106,11 +108,12 @@ pub struct Revocation {
     pub revoked_by: Option<Text>,
 }
 
-/// Fingerprint prefix that marks a cutoff: a revocation of all certificates issued up to a given
-/// time. The time follows in big-endian order, so the latest cutoff sorts last. No real digest has
-/// this prefix.
+/// A *cutoff* revokes all certificates issued up to a given time. Revocations are keyed by
+/// certificate fingerprint, so a cutoff uses a fake fingerprint: this prefix, which no real digest
+/// has, followed by the time. The time is big-endian, so the latest cutoff sorts last.
 const CUTOFF_PREFIX: [u8; 24] = [0; 24];
-/// How long a cutoff is stored, in milliseconds: 50 years, longer than any certificate is valid.
+/// How long a revocation created by `Revocation::all_until` is stored, in milliseconds: 50 years,
+/// longer than any certificate is valid.
 const CUTOFF_LIFETIME_MS: u64 = 50 * 365 * 24 * 60 * 60 * 1000;
 
 impl Revocation {
@@ -127,7 +130,8 @@ impl Revocation {
     }
 }
 
-/// Returns the synthetic fingerprint under which a cutoff is stored among the revoked certificates.
+/// Returns the key for a revocation of all certificates issued up to `cutoff_ms`. Revocations are
+/// keyed by certificate fingerprint, so the key is a fake fingerprint that encodes the time.
 pub(crate) fn cutoff_fingerprint(cutoff_ms: u64) -> Digest {
     let mut bytes = [0; 32];
     let (prefix, time) = bytes.split_at_mut(CUTOFF_PREFIX.len());

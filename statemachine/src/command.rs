@@ -66,7 +66,8 @@ pub enum CommandKind {
     ExpireEngine(EngineRef),
     /// Stops assigning new work to this engine incarnation.
     DrainEngine(EngineRef),
-    /// Declares a host permanently gone and forgets the instances bound to that host.
+    /// Declares a host permanently gone. The instances on that host are removed from the state,
+    /// without any attempt to delete their objects.
     ForgetHost { request: RequestId, host: Text },
     /// Applies a user's change to a stack.
     ChangeStack(ChangeStack),
@@ -74,7 +75,8 @@ pub enum CommandKind {
     StagePart(StagePart),
     /// Commits a staged change as a new revision.
     CommitStaged(CommitStaged),
-    /// Processes the next batch of queued work.
+    /// Continues work that was too large for one log entry, such as applying a large change or
+    /// deleting expired history. Each command processes one batch.
     Advance,
     /// Assigns work to engines. Each item is validated independently.
     Assign {
@@ -124,7 +126,8 @@ pub enum CommandKind {
         unhealthy: bool,
         /// Free-form reason provided by the client.
         reason: Text,
-        /// Defers the replacement until the stack's next change, even if the stack repairs drift.
+        /// If set, an object marked unhealthy is not replaced until the stack's next change, even
+        /// if the stack repairs drift automatically.
         with_next_change: bool,
     },
     /// Fires all deadlines that have passed at the command's state time.
@@ -132,13 +135,14 @@ pub enum CommandKind {
     /// Removes old revisions and events of a stack.
     ExpireHistory {
         stack: StackId,
-        /// Undo records up to and including this revision are removed, unless they are needed to
-        /// roll back to the last settled revision.
+        /// The newest revision whose rollback data is removed. Data that is needed to return to the
+        /// last settled revision or to a snapshot is kept regardless.
         revisions_through: Revision,
         /// Events before this log index are removed.
         events_before: u64,
     },
-    /// Removes request outcomes and tombstones that are older than the request window.
+    /// Removes records older than `Settings::request_window_ms`: the outcomes stored to deduplicate
+    /// requests, and the tombstones of deleted instances.
     ExpireRequests,
     /// Replaces the cluster-wide settings.
     ClusterSettings {
@@ -163,9 +167,11 @@ pub enum CommandKind {
     },
     /// Revokes an access token.
     RevokeToken { request: RequestId, id: Text },
-    /// Writes namespace records atomically.
+    /// Atomically writes or deletes key-value records that belong to a namespace, such as its
+    /// policy and secrets.
     WriteRecords {
-        /// Absent for the leader's own writes, which rely on record versions instead.
+        /// The client's request id, for deduplication. `None` for writes that the leader initiates,
+        /// which guard against duplicates with expected record versions.
         request: Option<RequestId>,
         writes: Vec<RecordWrite>,
         audit: Option<RecordAudit>,
@@ -192,7 +198,8 @@ pub enum CommandKind {
         resource: Text,
         hook: Hook,
     },
-    /// Approves held actions, or the part of an applied plan that did not fit into its change.
+    /// Approves actions that are waiting for an operator. Also carries the remaining approvals of
+    /// an applied plan that has too many for a single log entry.
     Approve {
         request: RequestId,
         stack: StackId,
@@ -245,7 +252,8 @@ pub enum CommandKind {
 }
 
 impl CommandKind {
-    /// Returns the request id of an external request that may be audited.
+    /// Returns the request id of a command that a client requested and that can appear in the audit
+    /// log. Returns `None` for other commands.
     pub fn request(&self) -> Option<RequestId> {
         Some(match self {
             Self::ChangeStack(change) => change.request,
@@ -335,28 +343,31 @@ pub struct Settings {
     pub permanent_attempts: u32,
     /// Number of attempts before name conflicts mark a resource as failed.
     pub conflict_attempts: u32,
-    /// Maximum number of queued items (resource changes or failure resets) processed per log entry,
-    /// at least 1. Items with dependency edges count extra.
+    /// Limits the queued work done while applying one log entry. The unit is one resource change or
+    /// one failure reset. A change that adds or removes dependency edges costs more (see
+    /// `item_cost`). Must be at least 1.
     pub items_per_entry: u32,
     /// Maximum number of dependents per log entry that are notified when a dependency becomes
     /// settled or unsettled. Must be at least 1.
     pub notifications_per_entry: u32,
 }
 
-/// Returns the cost of an item against [`Settings::items_per_entry`]. Each dependency edge added or
-/// removed costs half an item.
+/// Returns how much of the [`Settings::items_per_entry`] budget one resource change uses: 1, plus 1
+/// for every two dependency edges that the change adds or removes.
 pub const fn item_cost(edges: usize) -> usize {
     1 + edges / 2
 }
 
-/// The settings for a cluster bootstrapped by this release. Defaults differ between releases, so no
-/// other code may depend on them.
+/// The settings that this release writes to the log when it bootstraps a cluster. Use these
+/// defaults for nothing else, because members on other releases may have different defaults.
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
-            // No client is expected to retry the same request for more than a day.
+            // Duplicate requests are detected for one day. No client is expected to retry for
+            // longer.
             request_window_ms: 24 * 60 * 60 * 1000,
-            // Parts are proposed back to back, and ten minutes is enough for any leader election.
+            // Ten minutes is ample time between two parts of a staged change. The parts are
+            // proposed back to back, and even a leader election takes less time.
             stage_lifetime_ms: 10 * 60 * 1000,
             max_resources: 1_000_000,
             // Retries after 1, 2, 4 and 8 s, so a failure is reported after about 15 s.

@@ -42,9 +42,11 @@ pub(crate) struct ApplyContext<'s> {
     /// Resources that have just become unsettled and whose dependents still need to be notified.
     /// Processed last in, first out.
     pub(crate) unsettling: Vec<ResourceId>,
-    /// How many more settle or unsettle notifications this log entry may deliver.
+    /// How many more dependents this log entry may notify that a dependency has become settled or
+    /// unsettled. Later entries notify the rest.
     pub(crate) notifications_left: usize,
-    /// Stacks whose notification progress has changed and must be written back to the stack's row.
+    /// Stacks that have advanced in notifying the dependents of their resources. The new position
+    /// (cursor) must still be written to each stack's row.
     pub(crate) stale_cursors: BTreeSet<StackId>,
     /// The author of the change, as reported by the client.
     pub(crate) author: Option<Text>,
@@ -54,7 +56,8 @@ pub(crate) struct ApplyContext<'s> {
     pub(crate) action: StackAction,
     /// While a report is being applied, identifies the reported action and when it started.
     pub(crate) action_start: Option<(InstanceId, ResourceId, ActionStart)>,
-    /// While a report is being applied, the scope in which the reported physical id is unique.
+    /// The id scope from the engine report that is being applied: the location and account within
+    /// which the reported physical id is unique. Reset after each report.
     pub(crate) reported: crate::command::ReportedScope,
     /// Set while the state is being loaded from rows, so that replayed notifications have no side
     /// effects, such as emitting events.
@@ -66,8 +69,8 @@ pub(crate) struct ApplyContext<'s> {
 struct DirtyKeys {
     cluster: bool,
     stacks: BTreeSet<StackId>,
-    /// Stacks to check when the entry finishes, including those where only in-memory counts
-    /// changed.
+    /// Stacks whose status must be re-evaluated at the end of the log entry. Includes stacks whose
+    /// stored row is unchanged but whose in-memory counters changed.
     to_check: DirtyIds<StackId>,
     resources: DirtyIds<ResourceId>,
     instances: DirtyIds<InstanceId>,
@@ -164,12 +167,14 @@ impl<'s> ApplyContext<'s> {
         self.touch_cluster();
     }
 
-    /// Schedules a stack to be checked when the entry finishes.
+    /// Schedules the stack's status, such as whether it has converged, to be re-evaluated at the
+    /// end of this log entry.
     pub(crate) fn schedule_stack_check(&mut self, id: StackId) {
         self.touched.to_check.insert(id);
     }
 
-    /// Writes a row that is not held in memory.
+    /// Adds a row to this log entry's writes. Used for rows that have no in-memory copy from which
+    /// they could be built at the end of the entry.
     pub(crate) fn put(&mut self, key: RowKey, value: RowValue) {
         self.rows.insert(key, Some(value));
     }
@@ -209,7 +214,8 @@ impl<'s> ApplyContext<'s> {
         self.push_event(stack, None, None, revision, kind, &message);
     }
 
-    /// Records on the most recently emitted event that it starts or ends a stack action.
+    /// Marks the most recently emitted event as the start (no result) or the end (with a result) of
+    /// a stack action, such as an update. `None` clears the mark.
     pub(crate) fn set_event_action(
         &mut self,
         action: Option<(StackAction, Option<StackActionResult>)>,

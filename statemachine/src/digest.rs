@@ -19,7 +19,8 @@ impl Digest {
     }
 }
 
-// The derived order is the same, but calls `memcmp` for every key that a tree lookup passes.
+// Implemented by hand for speed. `#[derive(Ord)]` gives the same order, but calls `memcmp` for
+// every comparison in a B-tree lookup.
 impl Ord for Digest {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
@@ -90,7 +91,8 @@ pub fn blob_digest(bytes: &[u8]) -> Digest {
     fields.finish()
 }
 
-/// Computes the digest of a canonically encoded attribute value or reference id.
+/// Computes the digest of an attribute value or of a `get_resource` value. `bytes` must be in the
+/// canonical encoding.
 pub fn value_digest(bytes: &[u8]) -> Digest {
     let mut fields = FieldHasher::new("anneal value 1");
     fields.add(bytes);
@@ -108,7 +110,8 @@ pub fn missing_value() -> Digest {
 /// A reference without a matching input is hashed as [`missing_value`]. Unreferenced inputs are
 /// ignored.
 pub fn fingerprint(definition: Digest, references: &[Reference], inputs: &[Input]) -> Digest {
-    // A group has an input per member, so a search for each reference would take quadratic time.
+    // Index the inputs first. A group has one reference and one input per member, so a linear
+    // search for each reference would take quadratic time.
     let mut digests = BTreeMap::new();
     for input in inputs {
         digests
@@ -133,7 +136,8 @@ pub fn fingerprint_with(
     fields.add(&definition.0);
     for reference in order {
         fields.add(reference.resource.as_bytes());
-        // Tag each case, so that an empty attribute name hashes differently from the reference id.
+        // Hash a distinct tag for each case, so that `Some("")` and `None` produce different
+        // fingerprints.
         match &reference.attribute {
             Some(attribute) => {
                 fields.add(b"attribute");
@@ -156,12 +160,13 @@ pub struct Reference {
     pub attribute: Option<Text>,
 }
 
-/// A value that an action read from one of the resource's dependencies.
+/// Identifies an attribute value that an action read from a dependency. Holds only the value's
+/// digest, which goes into the resource's fingerprint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Input {
     /// The dependency's name, as referenced in the definition.
     pub resource: Text,
-    /// The attribute name, or `None` for the reference id.
+    /// The attribute name, or `None` for the value that `get_resource` returns.
     pub attribute: Option<Text>,
     /// Digest of the value, or [`crate::digest::missing_value`] if the attribute was missing.
     pub digest: Digest,

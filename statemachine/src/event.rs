@@ -33,9 +33,11 @@ pub struct Event {
     /// The message in its storage encoding, which is not meant for display. Use [`Event::message`]
     /// to decode it.
     pub text: String,
-    /// The stack action that this event starts or ends, and its result (`None` at the start). If
-    /// the event reports that a resource failed or is waiting for a signal, this is the action that
-    /// was attempted.
+    /// The stack action, such as an update, that this event starts or ends. The result is `None`
+    /// for a start.
+    ///
+    /// An event about a resource that failed or waits for a signal uses this field differently: it
+    /// holds the action that was attempted.
     pub action: Option<(StackAction, Option<StackActionResult>)>,
 }
 
@@ -49,8 +51,8 @@ impl Event {
 /// When an action on an instance started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActionStart {
-    /// Log index of the action's first assignment, or 0 if an earlier event already reported the
-    /// start.
+    /// The log index at which the action was first assigned to an engine. 0 if an earlier event has
+    /// already reported the start of this action.
     pub index: u64,
     /// Wall time of the latest assignment, in milliseconds since the Unix epoch.
     pub wall_ms: u64,

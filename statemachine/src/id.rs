@@ -44,7 +44,8 @@ number!(
     Revision
 );
 
-/// Marks an instance id as the inbox of a stack. Ids of real instances never reach this bit.
+/// Signals sent to a stack are stored under a pseudo instance id: the stack id with this bit set.
+/// Ids of real instances never grow large enough to use the bit.
 const INBOX_BIT: u64 = 1 << 63;
 
 impl StackId {

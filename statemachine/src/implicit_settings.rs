@@ -18,7 +18,7 @@ const ITEMS: u32 = 500;
 const NOTIFICATIONS: u32 = 2_500;
 
 impl Settings {
-    /// Returns the settings to use when the log does not contain any.
+    /// Returns the settings that apply until a log entry sets the cluster's settings explicitly.
     pub const fn implicit() -> Settings {
         Settings {
             request_window_ms: DAY_MS,

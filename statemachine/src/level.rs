@@ -22,16 +22,16 @@ pub const NEWEST: u32 = 2;
 /// feature level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Feature {
-    /// After a replaced instance is deleted, its replacement is probed, because the deletion also
-    /// removes the new object if both had the same name.
+    /// After a replacement deletes the old object, the new object is probed. If both objects had
+    /// the same name, the deletion has removed the new object too.
     ProbeAfterReplacement,
     /// If the create in a delete-first replacement fails, the previous definition is recreated.
     ReplacementFallback,
-    /// If a type's old and new objects may have the same name, a replacement deletes the old object
-    /// first, unless the template specifies otherwise.
+    /// The default replacement order depends on the resource type: if the old and new objects may
+    /// have the same name, the old object is deleted first. A template can override this order.
     ReplacementOrderByType,
-    /// Retrying a failed replacement starts again from the old instance, because the replacement
-    /// order may have changed.
+    /// Retrying a failed replacement starts over from the old instance, because the choice between
+    /// create-first and delete-first may have changed since the failure.
     ReplanReplacementOnRetry,
     /// Members maintain a digest of their row changes and compare digests with each other.
     StateDigests,
@@ -48,8 +48,8 @@ pub enum Feature {
     /// A call that an engine declined is treated as having no effect, even if its deadline has not
     /// passed.
     DeclinedCallsHaveNoEffect,
-    /// If another resource needs the name of a removed resource's object, that object is deleted
-    /// even if it still has dependents.
+    /// The object of a removed resource normally outlives its dependents. With this feature, the
+    /// object is deleted early if another resource needs its name.
     NeededNamesAreFreed,
     /// Revisions record their author.
     RevisionAuthors,
@@ -57,12 +57,14 @@ pub enum Feature {
     ResultsHaveRemarks,
     /// An operator can remove an instance from the state if its object cannot be deleted.
     ForgetUndeletable,
-    /// If a chunk's result is lost and one of its creates turns out to have had no effect, the
-    /// creates that depend on it are treated as never started.
+    /// Applies when the results of a chunk (an ordered batch of actions) are lost. If a probe shows
+    /// that one create in the chunk had no effect, the creates of its dependents are treated as
+    /// never started.
     FollowersWereNotCalled,
     /// Access tokens and certificate revocations are stored.
     AccessControl,
-    /// `resolve` cannot take a physical id from an instance in another namespace.
+    /// `anneal resource resolve` cannot assign a physical id that an instance in another namespace
+    /// owns.
     ResolveWithinNamespace,
     /// Instances can receive signals, and actions can wait for signals.
     Signals,
@@ -95,8 +97,8 @@ pub enum Feature {
     /// Provider plugins can supply resource types. Engines advertise all such types under the
     /// single name `hosted`.
     ProviderPlugins,
-    /// If a provider call can keep running after its engine is lost, the follow-up probe runs on
-    /// the same host.
+    /// Some provider calls keep running after their engine dies. The probe that determines the
+    /// outcome of such a call runs on the host that started the call.
     CallsOutliveEngines,
     /// Signals are recorded in the audit log.
     SignalsAreAudited,
@@ -106,47 +108,54 @@ pub enum Feature {
     /// The member numbers of a scaling group can have gaps. An older leader would assume that they
     /// are consecutive, and delete healthy members.
     ScalingGroupsHaveGaps,
-    /// Reports include the scope of the physical id, and two equal ids conflict only within the
-    /// same scope.
+    /// Engines report the scope (location and account) within which a physical id is unique. Two
+    /// instances with equal ids conflict only if their scopes overlap.
     IdsAreScoped,
-    /// An assignment that would delete a retained instance as part of a chunk is rejected.
+    /// The state machine rejects the deletion of an instance with `deletion_policy: retain` even if
+    /// the deletion is part of a chunk (an ordered batch of actions).
     ChunksSpareRetained,
     /// Provider text that could be mistaken for one of Anneal's own messages is escaped before it
     /// is stored.
     ExternalTextIsEscaped,
-    /// Stateful objects are deleted or replaced only with consent, and suspicious drift repairs are
-    /// held. Resources can be read-only and can ignore changes to properties.
+    /// Stateful objects are deleted or replaced only with a user's consent. Suspicious drift
+    /// repairs, such as recreating many vanished objects at once, wait for approval. Resources can
+    /// be read-only and can ignore changes to properties.
     ConsentRequired,
-    /// Hooks on a nested template or group cover its contents. An unchanged submission that reaches
-    /// a hook or replaces an object stays in progress until the stack converges again.
-    /// `restricted_actions` also forbids the replacement that a change of type requires.
+    /// A hook on a nested template or group also covers the resources inside. If resubmitting an
+    /// unchanged template triggers a hook or a replacement, the update stays in progress until the
+    /// stack converges again. `restricted_actions` also forbids a replacement caused by a change of
+    /// resource type.
     CompositeHooks,
-    /// A delete can wait for a signal, and a suspension can take several revisions. Software
-    /// deployments need both to run on `DELETE` and `SUSPEND`. The signal that completes a create
-    /// does not count as an update.
+    /// Software deployments can run on `DELETE` and `SUSPEND`. To support this, a delete can wait
+    /// for a signal, and suspending a stack can take several revisions. Also, the signal that
+    /// completes a create does not count as an update.
     LifecycleDeployments,
     /// Members of groups can have names other than numbers, and nested stacks can be updated
     /// directly.
     NamedGroupMembers,
-    /// A snapshot records whether it has data, and engines can restore that data.
+    /// A snapshot records whether it includes copies of the stack's volumes and servers, and
+    /// engines can restore those copies.
     SnapshotData,
     /// A resource that is removed from a group is not deleted until the group's rolling update has
     /// finished.
     RolloutsDelayDeletion,
-    /// If a resource changes back to an earlier type, the replaced objects of that type are deleted
-    /// before the new object is created.
+    /// If a resource's type changes from A to B and back to A, any old objects of type A are
+    /// deleted before the new object is created.
     EarlierTypeDeletedFirst,
-    /// An update can follow the update of a dependency in a chunk.
+    /// A chunk (a batch of actions that one engine runs in order) can update a resource and then
+    /// its dependent.
     UpdatesFormChains,
-    /// Stacks can be declared by Terraform configurations, whose plans dictate actions.
+    /// Stacks can be declared by Terraform configurations. Their plans list explicit actions for
+    /// the state machine to perform (see `PlannedActions`).
     Configurations,
-    /// Stacks can read the outputs of other stacks. Older members would forward such a submission
-    /// without the caller's roles.
+    /// Stacks can read the outputs of other stacks. This needs a feature level because an older
+    /// member would omit the caller's roles when it forwards the submission to the leader.
     StackOutputs,
     /// Namespaces can have a policy, secrets, webhooks and plans under review, and credentials can
     /// grant the planner role.
     Namespaces,
-    /// Stacks have an inbox for signals, and an action can poll without using attempts.
+    /// Signals can be sent to a stack as a whole, which stores them in its inbox. An action can
+    /// poll for an external condition without the polls counting as failed attempts.
     FlowWaits,
 }
 
@@ -363,8 +372,8 @@ impl CommandKind {
     }
 }
 
-/// Returns the failure to report instead of a wait for a signal, because older members would
-/// mistake the wait for a completed action.
+/// Returns the failure that replaces a "waiting for a signal" result when the cluster's feature
+/// level is too low. Older members would mistake such a result for a completed action.
 fn signals_unsupported() -> ActionResult {
     ActionResult::Failed(Failure {
         class: ErrorClass::Permanent,
@@ -377,7 +386,9 @@ fn signals_unsupported() -> ActionResult {
     })
 }
 
-/// Turns a poll into an ordinary retry, and fails a wait for the stack's inbox.
+/// Adapts a result for a cluster without `Feature::FlowWaits`. A `Pending` failure becomes
+/// `Transient`, so polling uses up retries. A wait for signals sent to the stack becomes a
+/// permanent failure.
 fn downgrade_flow_wait(result: &mut ActionResult) {
     match result {
         ActionResult::Failed(failure) if failure.class == ErrorClass::Pending => {
@@ -413,7 +424,8 @@ fn downgrade_replacement_order(kind: &mut CommandKind) {
     });
 }
 
-/// Removes the consent settings, which older members would drop from their rows.
+/// Clears the consent-related fields of a command. Members on an older release would not store
+/// these fields, so the replicas would diverge.
 fn downgrade_consent(kind: &mut CommandKind) {
     if let CommandKind::Report { items } = kind {
         for item in items {

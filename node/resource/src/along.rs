@@ -19,9 +19,11 @@ pub struct ReplacementCascade {
     pub forces_delete_first: bool,
 }
 
-/// Returns whether replacing a Terraform object would delete it while another Terraform object
-/// depends on it. Limited to Terraform types, because other providers do not report the values of a
-/// replacement in advance.
+/// Returns whether replacing instance `id` may force its dependents to be replaced too. This is the
+/// case for a Terraform object that is deleted before its replacement is created and that has
+/// Terraform dependents.
+///
+/// Other types are excluded, because their providers do not predict the values of a replacement.
 pub fn may_cascade(state: &StateMachine, id: InstanceId, may_share_name: bool) -> bool {
     let Some(instance) = state.instance(id) else {
         return false;

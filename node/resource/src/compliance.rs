@@ -23,11 +23,13 @@ use serde_json::Value;
 use crate::config::public_config;
 use crate::parameters::{read_parameters, stored_parameters};
 
-/// Maximum number of resources to examine before releasing the replica's lock.
+/// A policy check scans a stack in pages of this many resources, and releases the replica's lock
+/// between pages.
 const PAGE_SIZE: usize = 500;
 /// Maximum number of stacks in a [`ComplianceCache`]. A full cache is cleared.
 const MAX_CACHED_STACKS: usize = 100_000;
-/// Replaces a name that a definition does not state literally. Only `*` matches this name.
+/// Placeholder for a provider source or provisioner type that is not a literal string in the
+/// definition. Only the pattern `*` in an allow-list matches this placeholder.
 const UNKNOWN: &str = "?";
 
 /// The reason why a check did not pass.
@@ -39,18 +41,21 @@ pub enum ComplianceError {
     Storage(#[from] io::Error),
 }
 
-/// The two ways in which a stack uses a definition.
+/// Whether a definition is checked as a resource's desired state or as the state of an existing
+/// object.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DefinitionUse {
     Declaration,
-    /// An object may exist. Its provisioners are ignored, so that an update can remove them.
+    /// The definition belongs to an object that may already exist. The definition's provisioners
+    /// are not checked, so that an update can still remove a forbidden provisioner.
     Object,
 }
 
 /// A resource's name, and the digest and type of each definition that the resource uses.
 type ResourceDefinitions = (Text, Vec<(Digest, Text)>);
 
-/// Checks against one policy. The methods read storage, and block.
+/// Checks stacks and definitions against a namespace's policy. The methods perform blocking reads
+/// from storage.
 #[derive(Clone, Copy)]
 pub struct Compliance<'a> {
     pub policy: &'a Policy,
@@ -59,12 +64,14 @@ pub struct Compliance<'a> {
 }
 
 impl Compliance<'_> {
-    /// Checks the objects and the declared resources of a stack.
+    /// Checks that the policy allows both the existing objects and the declared resources of a
+    /// stack.
     pub fn check_stack(self, stack: StackId) -> Result<(), ComplianceError> {
         self.check_change(Some(stack), &Difference::default())
     }
 
-    /// Checks the objects of a stack, which even a deletion passes to their providers.
+    /// Checks only the stack's existing objects against the policy. This matters even when the
+    /// stack is being deleted, because deleting an object calls its provider.
     pub fn check_objects(self, stack: StackId) -> Result<(), ComplianceError> {
         if !self.policy.has_allow_lists() {
             return Ok(());
@@ -90,7 +97,8 @@ impl Compliance<'_> {
         self.scan(stack, DefinitionUse::Declaration, &parameters, &replaced)
     }
 
-    /// Checks only the resources that `difference` sets.
+    /// Checks the resources that `difference` adds or modifies against the namespace's policy. The
+    /// stack's other resources are not checked.
     pub fn check_difference(
         self,
         stack: Option<StackId>,
@@ -111,7 +119,8 @@ impl Compliance<'_> {
         Ok(())
     }
 
-    /// Returns whether `difference` leaves the plugin of every stored definition as it is.
+    /// Returns whether `difference` leaves unchanged all parameter values that can select a
+    /// provider plugin. If so, the stack's existing resources keep their plugins.
     pub fn keeps_plugins(self, stack: StackId, difference: &Difference) -> io::Result<bool> {
         let Some(blob) = &difference.parameters else {
             return Ok(true);
@@ -187,7 +196,8 @@ impl Compliance<'_> {
         Ok(())
     }
 
-    /// Checks the type and the provider. Only Terraform types need `body` and `parameters`.
+    /// Checks that the policy allows a definition's resource type and provider. `body` and
+    /// `parameters` are read only for Terraform types, to find the provider plugin.
     fn check_definition(
         self,
         type_name: &str,
@@ -200,7 +210,8 @@ impl Compliance<'_> {
             let source = schema.and_then(|schema| schema.source.as_deref());
             return source.map_or(Ok(()), |source| self.policy.check_provider(source));
         }
-        // A call without a complete configuration cannot start a plugin.
+        // Check the plugin that the provider configuration names. An incomplete configuration needs
+        // no check, because no plugin can be started from it.
         let declared = ProviderConfig::of(body).ok().flatten();
         let config = declared.and_then(|declared| {
             let secrets = declared.secrets(parameters)?;
@@ -215,8 +226,11 @@ impl Compliance<'_> {
         }
     }
 
-    /// Rejects a reference to the members' `clouds.yaml` early. The provider enforces the rule for
-    /// all other settings, because only the provider knows where a setting comes from.
+    /// Rejects a provider's `cloud` setting if the policy forbids host access, because the setting
+    /// selects an entry in `clouds.yaml` on a member's host.
+    ///
+    /// Only `cloud` can be checked this early. The provider checks all other settings, because only
+    /// the provider knows whether a value comes from the host.
     fn check_cloud(self, type_name: &str, body: &[u8]) -> Result<(), Violation> {
         if self.policy.allows_host_access() || is_hosted(type_name) {
             return Ok(());
@@ -240,7 +254,8 @@ fn provisioners(type_name: &str, encoded: &[u8]) -> Vec<(String, bool)> {
     let Some(properties) = properties.flatten() else {
         return Vec::new();
     };
-    // A body escapes the leading `$` of a key.
+    // An encoded definition escapes a key that starts with `$` by doubling the `$`, so look up the
+    // reserved property with an extra `$`.
     let reserved = body::unmarked(&properties[format!("${}", body::TERRAFORM_PROPERTY)]);
     let describe = |step: &Value| {
         let step = body::unmarked(step);
@@ -290,7 +305,8 @@ pub struct PendingCall<'a> {
     pub stack: StackId,
     pub type_name: &'a str,
     pub body: &'a [u8],
-    /// A delete runs only the destroy-time provisioners.
+    /// Whether the call deletes the object. If so, only destroy-time provisioners run, so only
+    /// those are checked against the policy.
     pub is_delete: bool,
 }
 
@@ -301,13 +317,19 @@ struct StackResult {
     violation: Option<Violation>,
 }
 
-/// Checks an engine's calls. A compliant stack is scanned once per policy version, because
-/// submissions keep the stack compliant. A frozen stack is scanned again after each revision.
+/// Caches whether each stack complies with its namespace's policy, so that an engine need not scan
+/// the stack before every provider call.
+///
+/// A compliant stack is scanned again only when the policy changes, because submissions that
+/// violate the policy are rejected. A non-compliant (frozen) stack is also scanned after each
+/// revision.
 #[derive(Default)]
 pub struct ComplianceCache(Mutex<HashMap<StackId, StackResult>>);
 
 impl ComplianceCache {
-    /// Checks that the stack is not frozen, and that the policy allows the call's definition.
+    /// Checks that the namespace's policy allows a provider call. Fails if the policy forbids the
+    /// call's definition or any other resource of the stack, because one violation freezes the
+    /// whole stack.
     pub fn check_call(
         &self,
         replica: &Replica,
@@ -329,7 +351,8 @@ impl ComplianceCache {
             replica,
             registry,
         };
-        // A submission may have passed its check just before the policy changed.
+        // Check this call's definition even though submissions are checked too. The submission may
+        // have passed its check just before the policy changed.
         let parameters = match is_hosted(call.type_name) {
             true => compliance.parameters(Some(call.stack))?,
             false => ParameterValues::new(),

@@ -1,8 +1,9 @@
-//! Evaluates the provider configurations of templates that read resources or data sources.
+//! Evaluates provider configurations that take values from other resources or data sources.
 //!
-//! [`ConfigSources::prepare`] evaluates a configuration against the replica without blocking.
-//! [`PreparedConfig::resolve`] then reads the data sources behind its secrets again, because their
-//! stored results may have expired. Neither step writes to the log.
+//! Evaluation has two steps. [`ConfigSources::prepare`] evaluates a configuration against the
+//! replica without blocking. [`PreparedConfig::resolve`] then computes the secrets. It reads the
+//! data sources that supply them again, because a stored result, such as a token, may have expired.
+//! Neither step writes to the log.
 
 mod location;
 mod lookup;
@@ -26,17 +27,20 @@ use lookup::SourceLookup;
 use renew::DataSourceRead;
 pub use renew::PreparedConfig;
 
-/// Maximum length of a chain of providers, each of which gets a secret from a data source of the
-/// next one. Bounds the recursion while a stack changes between reads.
+/// A provider may get a secret from a data source, whose own provider may do the same, and so on.
+/// This is the maximum length of such a chain. The limit ends the recursion even if the stack
+/// changes while the chain is followed.
 const MAX_PROVIDER_CHAIN: usize = 16;
 
 /// Values that take precedence over the stored ones, such as the planned values of a preview.
 pub trait NewValues {
-    /// Returns the new value, `Some(None)` if the new value is not known yet, or `None` if the
-    /// stored value applies. `attribute` is `None` for the reference id.
+    /// Returns the override for an attribute: `Some(Some(value))` for a new value, `Some(None)` if
+    /// the new value is not known yet, or `None` to use the stored value. An `attribute` of `None`
+    /// means the value that `get_resource` returns.
     fn new_value(&self, resource: &str, attribute: Option<&str>) -> Option<Option<KnownValue>>;
 
-    /// Returns the name under which a resource is stored, which differs before a rename.
+    /// Returns the name that `resource` has in the stored state. This is the old name if the change
+    /// being evaluated renames the resource.
     fn stored_name<'n>(&'n self, resource: &'n str) -> &'n str {
         resource
     }
@@ -69,20 +73,23 @@ pub struct ConfigSources<'a> {
     pub evaluator: &'a dyn Evaluator,
     pub stack: StackId,
     pub parameters: &'a ParameterValues,
-    /// The instance whose existing object the call is for. References then resolve to the instances
-    /// that the object was applied with, such as a replaced cluster, instead of the current ones,
-    /// and the object's [`AppliedLocation`] takes precedence over their values.
+    /// Set if the provider call acts on the existing object of this instance.
+    ///
+    /// References then resolve to the dependencies that the object was last applied with, even if
+    /// those have been replaced. For example, an object in a replaced cluster is still reached
+    /// through the old cluster. The object's [`AppliedLocation`] overrides the referenced values.
     pub applied_to: Option<InstanceId>,
     pub new_values: Option<&'a dyn NewValues>,
 }
 
-/// The public part of a provider configuration. Unknown values are null.
+/// A provider configuration without its secret settings. Values that are not known yet are null.
 #[derive(Clone, Debug, PartialEq)]
 pub struct PublicConfig {
     value: Json,
     /// JSON pointers to the unknown values.
     unknown: Vec<String>,
-    /// The values of the expressions alone.
+    /// The part of the configuration that was evaluated from expressions, without the constant
+    /// settings.
     computed: Json,
     secrets: Vec<String>,
 }
@@ -92,13 +99,17 @@ impl PublicConfig {
         self.unknown.is_empty()
     }
 
-    /// Returns whether every key that selects the objects' location is known.
+    /// Returns whether all settings that determine where the provider's objects live (see
+    /// `LOCATION_POINTERS`) have known values.
     pub fn is_location_known(&self) -> bool {
         (LOCATION_POINTERS.iter()).all(|pointer| self.is_known_at(pointer))
     }
 
-    /// Returns whether `other` certainly selects another location. Keys that are constant in both
-    /// configurations are left to the provider, and so are keys that only one of them sets.
+    /// Returns whether the two configurations definitely point to different locations.
+    ///
+    /// A location setting is compared only if its value is known in both configurations and at
+    /// least one computes the value from an expression. All other settings are left to the
+    /// provider.
     pub fn contradicts(&self, other: &Self) -> bool {
         LOCATION_POINTERS.iter().any(|pointer| {
             let both = [self, other];
@@ -113,7 +124,8 @@ impl PublicConfig {
         !self.unknown.iter().any(|it| overlaps(it, pointer))
     }
 
-    /// Returns a known value in a form that is equal for different spellings of a location.
+    /// Returns the setting at `pointer`, normalized so that different spellings of the same
+    /// location compare equal. Returns `None` if the setting is missing, null or unknown.
     fn location_at(&self, pointer: &str) -> Option<String> {
         let value = self.value.pointer(pointer);
         match value.filter(|_| self.is_known_at(pointer))? {
@@ -124,21 +136,24 @@ impl PublicConfig {
 }
 
 impl ConfigSources<'_> {
-    /// Evaluates the public part of a configuration as far as its values are known.
+    /// Evaluates the non-secret settings of a provider configuration. Settings that depend on
+    /// unknown values are null.
     ///
     /// # Errors
     ///
-    /// Returns an error if a function rejects its arguments.
+    /// Returns an error if a template function rejects its arguments.
     pub fn public(&self, declared: &ProviderConfig) -> Result<PublicConfig, ConfigError> {
         let lookup = SourceLookup::new(self, self.applied_to.as_slice());
         self.public_with(declared, &lookup, &self.applied_location()?)
     }
 
-    /// Evaluates a whole configuration with the stored values of its sources.
+    /// Evaluates a provider configuration with the stored values of the resources that it
+    /// references. `PreparedConfig::resolve` then computes its secrets.
     ///
     /// # Errors
     ///
-    /// Returns an error if a source has no value yet, or if a function rejects its arguments.
+    /// Returns an error if a referenced resource has no value yet, or if a template function
+    /// rejects its arguments.
     pub fn prepare(&self, declared: &ProviderConfig) -> Result<PreparedConfig, ConfigError> {
         self.prepare_for(
             declared,
@@ -179,7 +194,9 @@ impl ConfigSources<'_> {
         })
     }
 
-    /// References resolve to the dependencies of the first instance in `dependents` that has them.
+    /// Evaluates the non-secret part of `declared`, and prepares its secret expressions for later
+    /// evaluation. A reference to a resource resolves through the first instance in `dependents`
+    /// that depends on that resource.
     fn prepare_for(
         &self,
         declared: &ProviderConfig,
@@ -189,7 +206,8 @@ impl ConfigSources<'_> {
         let lookup = SourceLookup::new(self, dependents);
         let public = self.public_with(declared, &lookup, &applied)?;
         lookup.check_known()?;
-        // Without its address, a provider would fall back to a default, such as a local cluster.
+        // Reject an address expression that evaluates to null. The provider would otherwise fall
+        // back to a default address, such as a local cluster.
         let is_null = |it: &&&str| public.computed.pointer(it).is_some_and(Json::is_null);
         if let Some(pointer) = LOCATION_POINTERS.iter().find(is_null) {
             return Err(ConfigError::Invalid(format!("{pointer} is null")));
@@ -222,8 +240,10 @@ impl ConfigSources<'_> {
         Ok(prepared)
     }
 
-    /// Prepares to read a data source again. Its properties are evaluated for the object that needs
-    /// the token, so an object on a replaced cluster gets a token for that cluster.
+    /// Prepares a new read of a data source that supplies a provider secret, such as a token.
+    ///
+    /// The data source's references resolve through `dependents`, the objects that need the token.
+    /// An object that still lives on a replaced cluster thus gets a token for the old cluster.
     fn prepare_read(
         &self,
         resource: String,

@@ -15,7 +15,8 @@ use serde_json::Value;
 use super::secrets::texts_of;
 use crate::parameters::stored_parameters;
 
-/// The first bytes of every body that was compiled from a Terraform configuration.
+/// Identifies a resource definition that was compiled from a Terraform configuration: the encoded
+/// body of every such definition starts with these bytes.
 const HCL_BODY_PREFIX: &[u8] = br#"{"language":"hcl","#;
 
 /// A provider's endpoint and credentials, with secrets resolved.
@@ -61,8 +62,9 @@ impl ResolvedConfig {
         })
     }
 
-    /// Resolves a declared configuration. Returns `None` if `parameters` does not contain its
-    /// secrets, or if the configuration is [computed](crate::computed).
+    /// Completes a template's provider configuration with the secrets stored in `parameters`.
+    /// Returns `None` if the secrets are missing, or if the configuration is
+    /// [computed](crate::computed) from other resources.
     pub fn resolve(declared: ProviderConfig, parameters: &ParameterValues) -> Option<Self> {
         if declared.computed().is_some() {
             return None;
@@ -75,8 +77,8 @@ impl ResolvedConfig {
     }
 }
 
-/// Returns the strings to redact for the value of a hidden parameter. A provider's reserved keys
-/// are stored with its secrets, but are not secret.
+/// Returns the strings to redact for the value of a hidden parameter. If the parameter holds a
+/// provider's secrets, the entries in `RESERVED_KEYS` are skipped, because they are not secret.
 pub fn hidden_texts(hidden: &Value) -> Vec<String> {
     match hidden.as_object().filter(|it| it.contains_key(PLUGIN_KEY)) {
         Some(entries) => {
@@ -89,18 +91,19 @@ pub fn hidden_texts(hidden: &Value) -> Vec<String> {
     }
 }
 
-/// Returns the provider configuration declared in a definition body. Most types have no
-/// configuration, and their bodies are not parsed.
+/// Returns the provider configuration in a resource's encoded definition. Most types take no
+/// configuration (their schema has no `source`), and for those `body` is not parsed.
 pub fn declared_config(schema: Option<&TypeSchema>, body: &[u8]) -> Option<ProviderConfig> {
     schema?.source.as_ref()?;
     ProviderConfig::of(body).ok().flatten()
 }
 
-/// Returns the non-secret part of the declared configuration, which determines where an object is
-/// located. Returns null if that part is empty.
+/// Returns the non-secret provider settings in a definition, which determine where the object is
+/// located. Returns null if there are none.
 ///
-/// Also returns null for a resource of a Terraform configuration. Its plan never replaces an object
-/// because the provider configuration has changed, so the engine must not do so either.
+/// Always returns null for a resource from a Terraform configuration, so that the engine never sees
+/// its location change. A Terraform plan does not replace an object when its provider configuration
+/// changes, and the engine must follow the plan.
 pub fn public_config(schema: Option<&TypeSchema>, body: &[u8]) -> Value {
     if body.starts_with(HCL_BODY_PREFIX) {
         return Value::Null;

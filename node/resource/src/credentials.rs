@@ -10,14 +10,17 @@ use anneal_statemachine::{
     record::{Record, RecordKey, RecordKind, RecordWrite},
 };
 
-/// The name of an empty record that is rewritten whenever a secret is rotated or deleted. Logs from
-/// before that time may contain a value that can no longer be masked.
+/// The name of an empty record that tracks when a secret was last rotated or deleted. Each such
+/// change rewrites the record. Older logs may contain the previous secret, which is no longer
+/// stored and so cannot be masked.
 pub const ROTATION_MARKER: &str = "$rotation";
-/// The name of an empty record that is rewritten whenever a policy changes the user or the
-/// environment of the namespace's programs. Unlike the policy's record, the marker is never deleted.
+/// The name of an empty record that tracks when a policy last changed the OS user or the
+/// environment with which the namespace's processes run. Each such change rewrites the record. The
+/// policy's own record can be deleted, but this marker never is.
 pub const IDENTITY_MARKER: &str = "$identity";
 
-/// Returns the write that renews a marker.
+/// Returns a write that stores the empty record named `marker` again, such as `ROTATION_MARKER`.
+/// The record's metadata then shows when the marked event last occurred.
 pub fn renew_marker(namespace: &str, marker: &str) -> RecordWrite {
     RecordWrite {
         key: RecordKey {

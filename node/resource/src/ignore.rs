@@ -17,8 +17,9 @@ pub fn ignored_paths(policy: Option<&Policy>) -> IgnoredPaths {
     IgnoredPaths::from_pointers(policy.into_iter().flat_map(|it| &it.ignore_changes))
 }
 
-/// Gives the ignored paths in `desired` the values that they have in `kept`, which holds either the
-/// last applied or the accepted properties. An unknown value at such a path becomes known.
+/// Copies the values at the `ignore_changes` paths from `kept` into `desired`, and removes those
+/// paths from `desired.unknown`. `kept` holds either the last applied properties or the current
+/// values from `Provider::accept_changes`.
 pub fn keep_values(paths: &IgnoredPaths, kept: &Values, desired: &mut PartlyEvaluated) {
     if paths.is_empty() {
         return;
@@ -29,7 +30,8 @@ pub fn keep_values(paths: &IgnoredPaths, kept: &Values, desired: &mut PartlyEval
         Json::from(desired.properties.clone()),
     );
     desired.unknown.retain(|pointer| {
-        // A list item that `kept` lacks has not been overwritten.
+        // An unknown value at an ignored path is now known, because it was copied from `kept`. The
+        // exception is a new list item, for which `kept` had no value to copy.
         let is_new_item = now.pointer(pointer).is_some() && kept.pointer(pointer).is_none();
         is_new_item || !paths.covers_pointer(pointer)
     });
@@ -56,8 +58,9 @@ pub async fn read_drift(
     let Some(properties) = request.prior.properties.filter(|_| differs) else {
         return Ok(observed);
     };
-    // The remaining differences may still result from ignored values: a provider may report a whole
-    // list for one changed item, or an attribute that is derived from an ignored property.
+    // The remaining differences may still be caused by ignored values. A provider may report a
+    // whole list when one ignored item changed, or report an attribute derived from an ignored
+    // property. So accept the object's current values at the ignored paths, and compare again.
     let accept = AcceptRequest {
         type_name: request.type_name,
         prior: request.prior,

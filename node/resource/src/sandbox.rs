@@ -24,7 +24,8 @@ pub fn of_namespace(state: &StateMachine, namespace: &str) -> Sandbox {
     Sandbox::new(settings)
 }
 
-/// Returns the sandbox for the provider calls of `stack`, or `None` if the stack no longer exists.
+/// Returns the sandbox in which provider calls for `stack` run, which is that of the stack's
+/// namespace. Returns `None` if the stack no longer exists.
 pub fn of_stack(state: &StateMachine, stack: StackId) -> Option<Sandbox> {
     Some(of_namespace(state, &state.stack(stack)?.row.namespace))
 }

@@ -1,7 +1,8 @@
-//! Caches the results of the data sources that give providers their credentials.
+//! An in-memory cache for the results of data sources that supply provider credentials, such as
+//! access tokens.
 //!
-//! The results exist only in memory. Providers keep a process for each distinct configuration, so
-//! calls should share a token for as long as that is safe.
+//! Each distinct provider configuration gets its own process, so a new token means a new process.
+//! Calls should therefore share a token for as long as that is safe.
 
 use std::collections::HashMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,11 +12,13 @@ use anneal_provider::{BootTime, Failure, ObjectState};
 use anneal_statemachine::{digest::Digest, id::StackId};
 use tokio::sync::OnceCell;
 
-/// How long a result is reused, counted from the start of its read. Far shorter than the 15 minutes
-/// for which the shortest common tokens, those of EKS, are valid.
+/// How long a data source's result, such as an access token, stays cached, measured from the start
+/// of the read. This is well below the shortest common token lifetime, which is 15 minutes on
+/// Amazon EKS.
 pub const TOKEN_LIFETIME: Duration = Duration::from_secs(60);
 
-/// The results of recent reads, by stack and by the digest of the request.
+/// Caches recent results of the data sources that supply provider credentials. Keyed by stack and
+/// by the digest of the read request.
 #[derive(Default)]
 pub struct TokenCache(Mutex<HashMap<(StackId, Digest), CachedRead>>);
 
@@ -46,8 +49,8 @@ impl TokenCache {
         found.await.cloned()
     }
 
-    /// Discards the results of a stack. Call this after a failed call, whose token may have been
-    /// revoked early.
+    /// Removes all cached results of `stack`. Call this after a provider call fails, because the
+    /// cached token may have been revoked before its expiry.
     pub fn discard(&self, stack: StackId) {
         self.entries().retain(|(owner, _), _| *owner != stack);
     }

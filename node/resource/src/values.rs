@@ -46,7 +46,8 @@ pub struct UnreadableValue {
 pub struct ChunkValues(BTreeMap<Text, Vec<Value>>);
 
 impl ChunkValues {
-    /// Records the values that `resource` produced.
+    /// Records the attribute values from a completed action on `resource`, so that later actions in
+    /// the same chunk can reference them.
     pub fn add(&mut self, resource: Text, values: Vec<Value>) {
         self.0.insert(resource, values);
     }

@@ -61,7 +61,8 @@ fn member_certificate_parses_all_fields() {
 fn changed_signature_keeps_signed_part() {
     let (mut der, _) = signed(&member());
     let before = Identity::from_der(&der).expect("a certificate");
-    // The last byte belongs to the signature, which the parser does not verify.
+    // Flip a bit of the signature, which ends the certificate. Parsing still succeeds, because the
+    // parser does not verify signatures.
     *der.last_mut().expect("bytes") ^= 1;
     let after = Identity::from_der(&der).expect("a certificate");
     assert_eq!(after.tbs_digest, before.tbs_digest);

@@ -148,7 +148,8 @@ async fn digests_match_across_restarts_checkpoints_and_elections() {
     })
     .await;
 
-    // The new member receives a checkpoint that includes the digest.
+    // The log has been purged, so the new member starts from a checkpoint. The checkpoint must
+    // include the state digest for later comparisons to match.
     let third = start(small(2, &[&address])).await;
     until_voters(first.replica(), 3).await;
     assert!(third.replica().cluster().checkpoint_index > 0);

@@ -1,4 +1,5 @@
-//! Updates of long dependency chains, which run in chunks.
+//! Tests updates of long dependency chains. The updates are assigned in batches (chunks), which one
+//! engine runs in order.
 
 use std::sync::Arc;
 
@@ -135,7 +136,8 @@ async fn objects_that_reference_each_other_are_updated_once_and_in_order() {
     };
     let fixture = Fixture::create(&template("old")).await;
     let entries = fixture.update(&template("new")).await;
-    // A result may be committed on its own, but most assignments must share an entry.
+    // Without batching, 100 updates would take 200 log entries: an assignment and a result each.
+    // Each result may still have its own entry, but most assignments must be batched.
     assert!(entries < 150, "{entries} entries for 100 updates");
     assert!(fixture.has_object("new-new"));
     assert_eq!(fixture.finish().await, calls("update", 0..100));
@@ -150,7 +152,8 @@ async fn stateful_objects_are_assigned_individually() {
     fixture.finish().await;
 }
 
-/// Returns a chain of 12 objects, in which `r5` has a value of its own.
+/// Returns a template with a dependency chain of 12 objects. `r5` has the value `middle`, and all
+/// others have `value`.
 fn with_middle(value: &str, middle: &str) -> String {
     chain(12, |n| (THING, if n == 5 { middle } else { value }.into()))
 }

@@ -51,7 +51,8 @@ resources:
   tie: { type: Test::Tie, properties: { value: { get_attr: [thing, value] } } }
 ";
 
-/// Stops the engine before `thing`, a dependency of `tie`, is created.
+/// Creates a stack in which `tie` depends on `thing`. Stops the engine while the create of `thing`
+/// is running but has had no effect yet.
 async fn interrupt_before_create(directory: &std::path::Path, world: &Arc<FakeCloud>) -> StackId {
     world
         .hang_before_effect
@@ -209,7 +210,8 @@ resources:
     let still_open = member.replica().clone();
     member.shutdown().await.unwrap();
 
-    // Copy the files while they are still open, as if the process had exited here.
+    // Copy the data directory while `still_open` keeps the database open. The copy holds the files
+    // as they would be if the process had exited without closing them.
     let left = directory.path().join("left");
     copy(&home, &left);
     let restarted = start_alone(short_lease_config(&left, &[], "a"), &world).await;

@@ -92,7 +92,8 @@ async fn external_object_is_read_but_never_modified() {
         "{message}"
     );
 
-    // Switch from a reference to a managed object and back.
+    // Remove `external_id`, so that the resource creates its own object, then restore
+    // `external_id`.
     let own = with("properties: { value: own }");
     submit(&member, Verb::Update, "web", &own, None).await;
     until_converged(&member, stack).await;

@@ -53,8 +53,8 @@ resources:
   other: { type: OS::Heat::Value, properties: { value: { get_param: unrelated } } }
 ";
 
-/// Template with a group that no resource or output refers to, so the references of its members are
-/// not stored.
+/// Template with a resource group. No resource or output refers to the group, so the `get_resource`
+/// values of its members are not stored.
 const RESOURCE_GROUP: &str = "
 parameters:
   size: { type: number, default: 3 }
@@ -344,7 +344,8 @@ async fn group_cooldown_starts_with_an_update_in_a_group_of_the_heat_api() {
     stack.signal("more").await;
     stack.signal("less").await;
     stack.flush_signals().await;
-    // Lowering the cooldown must not revive the ignored signals.
+    // Both signals arrived during the cooldown and were ignored. They must stay ignored after the
+    // cooldown is set to 0.
     stack.apply(&patch(&json!({ "cooldown": 0 }))).await;
     stack.flush_signals().await;
     stack.wait_for(3, "converged").await;
@@ -399,10 +400,12 @@ async fn cooldown_starts_when_scaling_ends() {
     stack
         .apply(&patch(&json!({ "delay": 4, "cooldown": 3 })))
         .await;
-    // The update itself starts no cooldown, because the group was not created by the Heat API.
+    // This signal is accepted immediately. The update above would have started a cooldown only for
+    // a group created through the Heat API.
     stack.signal("more").await;
     stack.wait_for(3, "converged").await;
-    // The first signal is older than the cooldown by now.
+    // The first signal was sent more than 3 s ago, but the cooldown began only when scaling ended.
+    // This second signal must therefore be ignored.
     stack.signal("more").await;
     tokio::time::sleep(Duration::from_secs(3)).await;
     stack.wait_for(3, "converged").await;

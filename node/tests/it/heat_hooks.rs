@@ -128,7 +128,8 @@ async fn update_hooks_added_to_a_group_delay_the_removal_of_members() {
     let world = TestServer::new().await;
     let stack = create_stack(&world, "s", group(3, json!({})), "CREATE_COMPLETE").await;
     let guards = json!({ "group": { "hooks": ["pre-create", "pre-update", "post-update"] } });
-    // The first update adds the hooks, and the second update finds them in place.
+    // Shrink the group twice, to cover both an update that adds the hooks and an update of a group
+    // that already has them.
     for count in [2, 1] {
         update(&world, &stack, group(count, guards.clone())).await;
         until_paused(&world, &stack, "group", "pre-update").await;

@@ -43,7 +43,8 @@ fn names(stacks: &[Value]) -> Vec<&str> {
 #[tokio::test(flavor = "multi_thread")]
 async fn stacks_are_paginated_newest_first() {
     let world = TestServer::new().await;
-    // The reported status of an empty stack could change between two listings.
+    // Give each stack a resource. The test compares listings, and the status of an empty stack
+    // could change between two listings.
     let single = template("resources: { it: { type: OS::Heat::None } }\n");
     for name in ["b", "d", "a", "c"] {
         world.up_and_converge(name, &single).await;

@@ -134,7 +134,8 @@ async fn log_without_settings_uses_first_release_defaults() {
     member.shutdown().await.unwrap();
 }
 
-/// Encryption must not raise the feature level, because other members may still be downgraded.
+/// Enabling encryption on a member must not raise the cluster's feature level. The other members
+/// must remain able to return to an older release.
 #[tokio::test(flavor = "multi_thread")]
 async fn encryption_raises_directory_version_but_not_feature_level() {
     let directory = tempfile::tempdir().unwrap();
@@ -145,7 +146,8 @@ async fn encryption_raises_directory_version_but_not_feature_level() {
         let member = start(encrypted).await;
         until_leading(member.replica()).await;
         propose(&[&member], allocate()).await;
-        // The level is eligible for an upgrade, so only the configuration holds it back.
+        // The cluster could move to the newest feature level. The level stays at 0 only because the
+        // member is configured for manual upgrades.
         assert_eq!(member.replica().next_level().await, Ok(NEWEST));
         assert_eq!(
             (level(&member), format(directory.path()).as_str()),

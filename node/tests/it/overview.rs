@@ -107,7 +107,8 @@ async fn large_stack_is_prefetched_after_significant_growth() {
     fixture.converge("before", 0..230).await;
     wait_for_prefetch(before, 3).await;
 
-    // Other stacks cannot evict the layout while the stack exists.
+    // Overfill the cache with other stacks. The layout of `before` must stay cached until that
+    // stack is deleted.
     for other in (1000..).take(2 * inspect::CAPACITY) {
         inspect::pin(&fixture.overviews, StackId(other));
     }

@@ -12,8 +12,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use crate::service::{TestServer, template, up, values};
 
-/// A provider whose constraint checks wait until the test responds. A check holds a submission
-/// between compilation and proposal.
+/// A provider whose constraint checks block until the test sends their result. A test can thus
+/// pause a submission after it is compiled and before it is proposed to the Raft log.
 struct Gate {
     schemas: [TypeSchema; 1],
     checks: mpsc::UnboundedSender<oneshot::Sender<ConstraintCheck>>,
@@ -77,7 +77,9 @@ resources: {}
     };
     let violation = || ConstraintCheck::Refused("rejected by the test".to_owned());
 
-    // A change during the first attempt makes the leader try again, now with linearized state.
+    // Change the stack while the first attempt is blocked in its constraint check. When the check
+    // then fails, the leader catches up with the log, notices the change and starts a second
+    // attempt.
     let retry = send();
     let first_attempt = pending.recv().await.unwrap();
     world.up_and_converge("web", &values(2)).await;

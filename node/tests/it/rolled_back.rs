@@ -46,7 +46,8 @@ async fn start_error(config: Config) -> MemberError {
         .expect("the start should fail")
 }
 
-/// A three-member cluster with fixed addresses, and a stale copy of the second member's directory.
+/// A three-member cluster with fixed addresses. `old` holds an outdated copy of the second member's
+/// data directory.
 struct StaleCopyFixture {
     directories: Vec<TempDir>,
     addresses: [String; 3],
@@ -158,7 +159,8 @@ async fn restored_member_loses_no_data_when_it_starts_with_a_current_member() {
         Ok(second) => {
             let reason = tokio::select! {
                 reason = second.failed() => reason,
-                // On a slow machine, a leader may already be elected and contact the member first.
+                // Catching up also counts as a pass. On a slow machine, a leader may contact the
+                // member before the member detects that its data is stale.
                 () = until_caught_up(&second) => "is older than what member".into(),
             };
             assert!(reason.contains("is older than what member"), "{reason}");
@@ -175,7 +177,8 @@ async fn member_stops_if_leader_contradicts_committed_entry() {
     let member = start(config(directory.path(), &[])).await;
     until_leading(member.replica()).await;
     propose(&[&member], register(7, "acknowledged")).await;
-    // A quorum that has lost the first entries elects a leader, which reuses their indexes.
+    // Simulate a leader elected by members that have lost their logs. That leader has different
+    // entries at indexes that this member has already committed.
     let (term, leader_id) = (member.replica().cluster().term + 10, 9);
     let request = AppendRequest {
         vote: Some(Vote {
@@ -205,7 +208,8 @@ async fn member_stops_if_leader_contradicts_committed_entry() {
 #[tokio::test(flavor = "multi_thread")]
 async fn copy_is_rejected_while_original_keeps_running() {
     let mut fixture = StaleCopyFixture::new().await;
-    // Move the original to an address that the copy does not know.
+    // Restart the second member on a new address, which the stale copy of its data directory does
+    // not record.
     fixture.members.remove(1).shutdown().await.unwrap();
     fixture.addresses[1] = free_address();
     let second = start(fixture.config(1)).await;
@@ -250,7 +254,7 @@ async fn copy_of_single_member_is_rejected() {
     let error = start_error(config(duplicate.path(), &[])).await;
     assert!(matches!(error, MemberError::AlreadyRunning(_)), "{error}");
     member.shutdown().await.unwrap();
-    // The copy may start once the original has stopped.
+    // Once the original member has stopped, a member can start from the copied data directory.
     let moved = start(config(duplicate.path(), &[])).await;
     until_leading(moved.replica()).await;
     moved.shutdown().await.unwrap();

@@ -219,8 +219,8 @@ async fn quorum_loss_lists_reachable_members_and_allows_local_reads() {
         stops.push(tokio::spawn(member.replica().clone().stop()));
         assert_eq!(member.replica().stopped().await, None);
     }
-    // The member may have been deposed without noticing, so it must not report that a stack does
-    // not exist.
+    // The remaining member cannot confirm that it is still the leader, so its state may be stale.
+    // Requests for a missing stack must therefore not fail with "not found".
     let missing = StackName::new("nothing");
     let patch = Submission::patch(missing.clone(), "patch.yaml", "remove: [a]");
     let ids = [id(), id()];

@@ -515,8 +515,8 @@ async fn nested_resource_reports_aggregate_status_of_children() {
     ];
     assert_eq!(statuses(&shown().await), expected);
 
-    // A resource with a false condition is not listed. The remaining resources report the stack's
-    // update.
+    // Make the condition of `sometimes` false, which removes it from the listing. The other
+    // resources then show `update` as their last action.
     let reply = change(&[("more", "false")]).await;
     world.wait_converged("web", &reply).await;
     let expected = ["inner update complete", "none update complete"];

@@ -456,7 +456,8 @@ async fn namespace_watch_fails_on_gap_after_cursor() {
     let mut watch = world.client.watch_namespace("default", from);
     let refused = watch.next().await;
     assert!(matches!(refused, Err(Error::HistoryGone(_))), "{refused:?}");
-    // `From::Oldest` starts at the retained history, and other namespaces have no gap.
+    // Two other watches still work: one from the oldest event that is still stored, and one on a
+    // namespace that has lost no events.
     let mut watch = world.client.watch_namespace("default", From::Oldest);
     assert!(watch.next().await.is_ok());
     let mut watch = world.client.watch_namespace("other", from);
@@ -594,9 +595,9 @@ async fn namespace_watch_reports_leftovers_of_deleted_stack() {
         .await
         .unwrap();
     until_event(&mut watch, "deleted").await;
-    // A late report for the deleted stack creates a leftover stack, which disappears with its
-    // history as soon as an engine probes the object. Retry until the watch starts before that
-    // happens.
+    // A late report briefly recreates the deleted stack to track the reported object. Once an
+    // engine probes the object, the stack and its events are removed. Retry until the watch starts
+    // in time to see the event.
     for _ in 0..50 {
         let cursor = Cursor::through(world.member.replica().progress().1);
         late(created.instance + 1, "/third").await.unwrap();

@@ -19,7 +19,8 @@ fn is_allowed(caller: &Caller, needs: RequiredAccess) -> bool {
         RequiredAccess::InAnyNamespace(role) => {
             caller.grants.iter().any(|grant| grant.role >= role)
         }
-        // No caller presents a resource token, so only the namespace role applies.
+        // `RoleOrResourceToken` also accepts a per-resource token, but no caller in this test has
+        // such a token. Only the caller's role in the namespace matters.
         RequiredAccess::InNamespace(role) | RequiredAccess::RoleOrResourceToken(role) => {
             has(role, false)
         }

@@ -23,7 +23,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Processes up to `budget` items from a stack's queue and returns the remaining budget.
+    /// Continues a stack's queued work, such as applying a large change or resetting failures.
+    /// Processes up to `budget` items and returns the unused budget.
     pub(crate) fn process_queue(&mut self, id: StackId, mut budget: usize) -> usize {
         if !self.resume_notifications(id) {
             return 0;
@@ -51,8 +52,8 @@ impl ApplyContext<'_> {
         budget
     }
 
-    /// Adds the stack to the set that `Advance` entries process if it has queued work, and removes
-    /// it otherwise.
+    /// Updates whether the stack is in `state.queues`, the set of stacks with unfinished work.
+    /// `Advance` commands continue the work of those stacks.
     pub(crate) fn update_queue_membership(&mut self, id: StackId) {
         let stack = self.state.stack(id);
         match stack.has_pending_changes() || !stack.expired_history.is_empty() {
@@ -129,8 +130,9 @@ impl ApplyContext<'_> {
         {
             let edges = self.set_desired(id, &name, None, revision, ConsentScope::Submission);
             if let Some(resource) = self.state.stack(id).names.get(&name).copied() {
-                // Deleting or abandoning a stack also affects the resources that were already
-                // removed from the template.
+                // Attribute the removal to the user's request to delete or abandon the stack. This
+                // includes resources that had already been removed from the template but still
+                // exist.
                 self.set_cause(resource, Origin::Submission);
                 if abandons {
                     self.enqueue(resource);
@@ -150,8 +152,9 @@ impl ApplyContext<'_> {
         done
     }
 
-    /// Updates the settled revision, convergence and last action of every affected stack, and
-    /// removes stacks whose deletion has finished. Runs after the convergence rules.
+    /// Updates the status of every stack that this log entry affected: its last settled revision,
+    /// whether it has converged, and the result of its last action. Removes stacks whose deletion
+    /// has finished. Runs after the per-resource convergence rules.
     pub(crate) fn update_stack_states(&mut self) {
         for id in self.take_stacks_to_check() {
             let Some(stack) = self.state.stacks.get(&id) else {
@@ -181,8 +184,9 @@ impl ApplyContext<'_> {
                 if !was_converged || completes {
                     self.emit(Some(id), EventKind::Converged, Message::Converged);
                     if !completes {
-                        // The stack converged after a drift repair or a template re-expansion, so
-                        // the event does not belong to a user's action.
+                        // Do not mark the `Converged` event as the end of a stack action. The stack
+                        // converged after automatic work, such as a drift repair, which no user
+                        // requested.
                         self.set_event_action(None);
                     }
                 }

@@ -25,7 +25,8 @@ struct ChunkState {
     engine: Option<EngineRef>,
     length: u32,
     creates: BTreeSet<ResourceId>,
-    /// The updates that another update may follow, in order.
+    /// The resources that this chunk updates, in order. An update of one of their dependents may be
+    /// appended to the chunk.
     updates: Vec<ResourceId>,
     deletes: BTreeSet<InstanceId>,
 }
@@ -192,8 +193,10 @@ impl ApplyContext<'_> {
         if chunk_position.is_some() && !traits.is_chunkable() {
             return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
-        // A retained instance must not be deleted as part of a chunk. Ignoring the dependents that
-        // the chunk deletes makes it wait for them, after which it is forgotten.
+        // Normally, a dependent that this chunk deletes earlier does not block the deletion. But
+        // the object of an instance with `deletion_policy: retain` must not be deleted, so let its
+        // dependents block the assignment. Once they are gone, the instance is only removed from
+        // the state.
         let is_spared =
             self.state.has(Feature::ChunksSpareRetained) && is_retained(self.state, owner);
         let covered = |requirer| !is_spared && chunk.deletes.contains(&requirer);

@@ -51,8 +51,8 @@ impl ApplyContext<'_> {
         let Some(id) = self.state.stack_named(&namespace, &name) else {
             return Outcome::Rejected(Rejection::StackNotFound { name });
         };
-        // A queued change is staged under its request id, so reject the request if another staged
-        // change already uses that id.
+        // If this change has to wait behind an earlier change, it is stored in `stages` under its
+        // request id. Reject the request if that key is already taken.
         if let Some(stage) = self.state.stages.get(&request) {
             return Outcome::Rejected(Rejection::StageIncomplete {
                 stage: request,
@@ -124,7 +124,8 @@ impl ApplyContext<'_> {
     ) -> Result<bool, Rejection> {
         self.check_base(id, base)?;
         let consent = std::mem::take(&mut difference.consent);
-        // Dictated actions get a revision, so that the same plan cannot be applied twice.
+        // An empty change normally creates no revision. A plan that lists explicit actions does
+        // create a revision, so that the same plan cannot be applied twice.
         if difference == Difference::default()
             && consent.actions().is_none_or(|actions| actions.count() == 0)
             && cause == RevisionCause::Declared
@@ -167,8 +168,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether an unchanged submission reaches a hook, forces an update or replaces an
-    /// object. The stack action then ends when the stack converges again.
+    /// Returns whether resubmitting an unchanged template still causes work: an update hook, an
+    /// `always_update` resource, or the replacement of an object marked unhealthy. If so, the
+    /// stack's update stays in progress until the stack converges again.
     fn resubmission_starts_work(&self, id: StackId) -> bool {
         let stack = self.state.stack(id);
         let reacts = |id: &ResourceId| {

@@ -53,16 +53,17 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Shortens the time for which `Unknown` instances wait in case a call still takes effect.
+    /// Shortens the waits that an earlier release imposed on `Unknown` instances.
     ///
-    /// Earlier releases assumed that a call that the engine had declined could take effect until
-    /// its deadline, which can be an hour away.
+    /// Such an instance waits until its last provider call can no longer take effect. Earlier
+    /// releases waited for the call's deadline, up to an hour, even if the engine had declined to
+    /// make the call.
     fn end_declined_calls(&mut self) {
         let deadline_ms = self.late_effect_deadline_ms();
         let waits = |row: &InstanceRow| {
             let effect = row.effect.as_ref();
-            // Include instances that are being probed. If the probe finds no object, they would
-            // otherwise still wait until the old deadline.
+            // Also shorten the wait of an instance whose probe is running. If that probe finds no
+            // object, the instance would otherwise wait until the old deadline.
             let flight = row.in_flight();
             let is_idle_or_probing = flight.is_none_or(|flight| flight.action == Action::Probe);
             row.observed == ObservedState::Unknown

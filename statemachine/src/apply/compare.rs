@@ -115,7 +115,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Converts a staged item for comparison.
+    /// Summarizes one resource of a staged change as a `ChangeItem`, which can be compared with the
+    /// stack's current resources.
     pub(crate) fn staged_change_item<'s>(&'s self, item: &'s StagedRow) -> ChangeItem<'s> {
         let desired = item.desired.as_ref();
         ChangeItem {

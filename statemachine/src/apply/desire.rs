@@ -46,8 +46,8 @@ fn ignores_less(before: Option<&DesiredRow>, after: Option<&DesiredRow>) -> bool
 }
 
 impl ApplyContext<'_> {
-    /// Stores the item's definition and template fragment. The returned row holds a reference to
-    /// both.
+    /// Stores the resource's definition and template fragment, and increments their reference
+    /// counts on behalf of the returned row.
     pub(crate) fn intern_item(&mut self, item: &SetResource, revision: Revision) -> DesiredRow {
         if let Some(definition) = &item.definition {
             self.intern_definition(definition);
@@ -56,10 +56,11 @@ impl ApplyContext<'_> {
         desired_row(item, revision)
     }
 
-    /// Sets a resource's desired state and saves the previous state in the revision's undo record.
-    /// Returns the number of dependency edges removed and added.
+    /// Sets a resource's desired state, and saves the previous state so that `revision` can be
+    /// rolled back. Returns the number of dependency edges removed and added.
     ///
-    /// The caller must already hold references to the content of `desired`.
+    /// The caller must already have incremented the reference counts of the stored content that
+    /// `desired` uses, such as its definition.
     pub(crate) fn set_desired(
         &mut self,
         stack: StackId,
@@ -103,7 +104,7 @@ impl ApplyContext<'_> {
         let is_changed =
             resource.definition() != before.as_ref().and_then(|before| before.definition);
         let reveals_changes = ignores_less(before.as_ref(), resource.row.desired.as_ref());
-        // The undo record shares the resource's copy of the name.
+        // Clone the resource's own `Arc<str>`, so that the undo record shares that allocation.
         let name = resource.row.name.clone();
         self.record_undo(stack, name, before, revision);
         self.link(id);
@@ -126,11 +127,13 @@ impl ApplyContext<'_> {
         dropped + added
     }
 
-    /// Discards the consent state that concerns a resource's previous definition. `had_trigger` is
-    /// set if an automatic change was unfinished before the submission.
+    /// Called when a user submits a new definition of a resource. Withdraws the approvals that were
+    /// given for the previous definition. `had_trigger` is set if the resource still had an
+    /// unfinished automatic change, such as a drift repair.
     fn start_submitted_change(&mut self, id: ResourceId, had_trigger: bool) {
         if !had_trigger {
-            // A new reference must not inherit the earlier drift of its target.
+            // Mark all earlier automatic changes as handled. Otherwise, if the new definition adds
+            // a reference to a resource that drifted in the past, this change would count as drift.
             self.finish_automatic_changes(id, self.index - 1);
         }
         self.withdraw_approvals(id);
@@ -207,7 +210,8 @@ impl ApplyContext<'_> {
         resource.unsettled = 0;
         for required in &requires {
             self.state.dependents.remove(*required, id);
-            // The dependency may be a placeholder that existed only for this edge.
+            // The dependency may be a placeholder for an undeclared name, kept only because this
+            // resource referred to it. Re-evaluate the placeholder so that it can be removed.
             let other = self.state.resource(*required);
             if other.desired().is_none() && other.current.is_none() && !other.has_deposed() {
                 self.enqueue(*required);
@@ -298,8 +302,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the resource with this name, creating a placeholder if necessary. A placeholder
-    /// never settles, so its dependents wait and report the missing name.
+    /// Returns the resource called `name`. If the stack has no such resource, adds an empty
+    /// placeholder for dependency edges to point to. A placeholder never settles, so its dependents
+    /// wait and report the missing name.
     fn resource_or_placeholder(&mut self, stack: StackId, name: &Text) -> ResourceId {
         match self.state.stack(stack).names.get(name) {
             Some(id) => *id,
@@ -307,8 +312,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Saves a resource's previous desired state in the revision's undo record. The first revision
-    /// has no previous state to save.
+    /// Saves `before`, a resource's previous desired state, so that `revision` can be rolled back.
+    /// Saves nothing for revision 1, because the stack was empty before it.
     fn record_undo(
         &mut self,
         stack: StackId,

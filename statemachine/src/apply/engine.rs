@@ -127,7 +127,9 @@ impl ApplyContext<'_> {
         for id in assigned {
             let row = &self.state.instance(id).row;
             if row.traits.derived_id && row.in_flight().is_some_and(|it| it.is_update_follower()) {
-                // The stored values are the whole object, and the update may not even be needed.
+                // This update was queued behind another update in a chunk, and may not even be
+                // needed. The type has no external object whose state could be unknown, so just
+                // withdraw the assignment.
                 self.withdraw_follower(id);
                 continue;
             }
@@ -176,7 +178,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Continues forgetting the instances of removed hosts until the budget is exhausted.
+    /// Continues removing from the state the instances on hosts that an operator has declared
+    /// permanently gone. Stops when `budget`, the work allowed in this log entry, runs out.
     pub(crate) fn continue_forgetting_hosts(&mut self, budget: &mut usize) {
         while let Some(host) = self.state.cluster.forgetting.first().cloned() {
             if !self.forget_host_batch(&host, budget) {
@@ -187,10 +190,12 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Forgets instances bound to `host`, and lets other hosts probe the calls that were lost on
-    /// it. Returns `true` if no instances remain.
+    /// Processes a batch of the instances on a permanently lost `host`. Returns `true` if none
+    /// remain.
     ///
-    /// Each instance costs one unit of `budget`, plus one unit per dependent.
+    /// An instance whose object lives on the host is removed from the state. If the host only made
+    /// an interrupted call for the instance, other hosts may now probe it. Each instance costs one
+    /// unit of `budget`, plus one unit per dependent.
     fn forget_host_batch(&mut self, host: &Text, budget: &mut usize) -> bool {
         while let Some(id) = self.state.first_instance_on(host) {
             if *budget == 0 {
@@ -211,8 +216,8 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Allows any engine to probe the instance, because the host that made the lost call cannot
-    /// report its result.
+    /// Lets an engine on any host probe the instance. Normally, only the host that made an
+    /// interrupted call determines its outcome. Use this when that host can no longer do so.
     pub(super) fn unpin_call(&mut self, id: InstanceId) {
         self.edit(id, |row| {
             if let Some(effect) = &mut row.effect {

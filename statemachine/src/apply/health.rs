@@ -1,9 +1,9 @@
-//! Health marks, which let an operator or a monitor report an object as unhealthy even though its
-//! provider detects no fault.
+//! Lets an operator or a monitor mark an object as unhealthy, even though its provider detects no
+//! fault.
 //!
-//! If the stack repairs drift, a marked object is replaced immediately, unless the mark defers the
-//! replacement. Otherwise it is replaced by the stack's next change. A mark on a nested template or
-//! a group applies to every object inside it.
+//! A marked object is replaced. If the stack repairs drift and the request does not ask for a
+//! delay, the replacement starts immediately. In all other cases, the replacement waits for the
+//! stack's next change. Marking a nested template or a group marks every object inside it.
 
 use std::collections::BTreeSet;
 use std::ops::Bound::Included;
@@ -21,7 +21,7 @@ use crate::rules::order::is_deleted_first;
 
 const PLANNED_REPLACEMENT: &str = "the plan requires a replacement";
 
-/// The details of a health mark.
+/// The options of a request to mark an object as healthy or unhealthy.
 pub(crate) struct HealthMark {
     pub(crate) reason: Text,
     /// Defers replacement of an unhealthy object until the stack's next change.
@@ -55,8 +55,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Validates a mark on `name` and returns the instances that it applies to. The mark is
-    /// accepted or rejected as a whole.
+    /// Validates a request to mark resource `name` as healthy or unhealthy, and returns the
+    /// affected instances. For a group or nested template, the request is accepted for all objects
+    /// inside or for none.
     fn check_mark(
         &self,
         stack: StackId,
@@ -87,7 +88,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the resources whose path starts with `name`, except references to external objects.
+    /// Returns the resources inside the nested template or group `name`, whose paths start with
+    /// `name/`. Omits resources that only reference an externally managed object.
     fn managed_inside(&self, stack: StackId, name: &str) -> Vec<ResourceId> {
         let prefix = Text::from(format!("{name}/"));
         let names = &self.state.stack(stack).names;
@@ -126,8 +128,9 @@ impl ApplyContext<'_> {
         if !drift.is_some_and(ReportedDrift::is_mark) {
             return;
         }
-        // If a replacement was already scheduled, the instance's fingerprint has been cleared. It
-        // stays cleared, so the instance is updated instead.
+        // Scheduling a replacement clears the instance's fingerprint, and removing the mark does
+        // not restore it. If a replacement was already scheduled, the instance therefore gets an
+        // in-place update.
         self.edit_metadata(id, |row| {
             row.drift = None;
             row.marked_healthy = true;
@@ -154,8 +157,9 @@ impl ApplyContext<'_> {
         self.track_drift(id, true);
     }
 
-    /// Replaces an instance because a plan requested the replacement. An instance that is
-    /// protected, has a running action or is in an unknown state is only approved.
+    /// Replaces an instance because a plan requested the replacement. If the instance is protected,
+    /// has a running action or is in an unknown state, no replacement starts. Only the approval to
+    /// destroy the instance is recorded.
     pub(crate) fn force_replacement(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         match row.is_present() && !self.is_protected(row.resource) {
@@ -164,8 +168,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Schedules the stack's marked instances for replacement. Called on every change to the stack.
-    /// A plan that dictates actions lists the marked instances that it replaces.
+    /// Schedules the replacement of the stack's instances that are marked unhealthy. Called on
+    /// every change to the stack.
+    ///
+    /// Does nothing for a plan with explicit actions, which lists the instances to replace itself.
     pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, consent: &Consent) {
         if self.action == StackAction::Delete || consent.actions().is_some() {
             return;
@@ -177,7 +183,8 @@ impl ApplyContext<'_> {
         };
         let marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
         for id in marked {
-            // The replacement is now part of the submitted change, whose consent covers dependents.
+            // Attribute the replacement to the user's submission, so that the submission's consent
+            // also covers any dependents that must be replaced.
             if *consent == Consent::Submission {
                 self.set_cause(self.state.instance(id).row.resource, Origin::Submission);
             }
@@ -185,13 +192,15 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Starts replacing a marked instance if possible. Returns `true` if the replacement started.
+    /// Starts replacing an instance that an operator marked unhealthy or that a plan selected for
+    /// replacement. Returns `false` if the replacement cannot start now.
     ///
     /// The old object is deleted first unless the template specifies otherwise, because the new
     /// object may need its name, address or disk.
     pub(crate) fn replace_marked(&mut self, id: InstanceId) -> bool {
         let owner = self.state.instance(id).row.resource;
-        // While loading, the instance may be part of a cascade that is not computed yet.
+        // Start no replacement while the state is being loaded. The instance may have to be
+        // replaced together with a dependency, and that has not been computed yet.
         if self.loading
             || self.state.resource(owner).unsettled > 0
             || !self.state.wanted(id)

@@ -21,8 +21,8 @@ impl ApplyContext<'_> {
             let name = id.to_string().into();
             return Outcome::Rejected(Rejection::StackNotFound { name });
         };
-        // Keep all undo records after the settled revision, since a rollback to that revision needs
-        // them.
+        // Keep the undo records needed to roll back to the last settled revision or to restore the
+        // oldest snapshot.
         let snapshots = stack.row.snapshots.iter();
         let oldest_snapshot = snapshots.map(|snapshot| snapshot.revision).min();
         let through = revisions_through.min(stack.row.settled_revision);
@@ -38,7 +38,8 @@ impl ApplyContext<'_> {
     /// Expires the undo records up to and including revision `through`, so the changes can no
     /// longer be rolled back. The rows are removed in batches. Returns `true` if no rows remain.
     pub(crate) fn expire_revisions(&mut self, id: StackId, through: Revision) -> bool {
-        // If a removal is already in progress, leave the work to `Advance` entries.
+        // If rows of earlier expired revisions are still being deleted, only queue the new rows.
+        // Later `Advance` commands delete them in batches.
         let in_progress = !self.state.stack(id).expired_history.is_empty();
         let history = &mut self.state.stack_mut(id).history;
         let retained = history.split_off(&Revision(through.0.saturating_add(1)));
@@ -65,8 +66,8 @@ impl ApplyContext<'_> {
         done
     }
 
-    /// Removes rows of expired undo records until the budget is exhausted. Returns `true` if no
-    /// rows remain. This work does not block the stack.
+    /// Deletes the rollback data of expired revisions, one row per unit of `budget`. Returns `true`
+    /// if no rows remain. Other work on the stack does not wait for this cleanup.
     pub(crate) fn continue_expiring_revisions(&mut self, id: StackId, budget: &mut usize) -> bool {
         while let Some(mut oldest) = self.state.stack_mut(id).expired_history.first_entry() {
             if *budget == 0 {
@@ -78,7 +79,8 @@ impl ApplyContext<'_> {
             if oldest.get().is_empty() {
                 oldest.remove();
             }
-            // A stack that is being deleted may be waiting only for this cleanup.
+            // Re-evaluate the stack. If it is being deleted, these rows may be all that delays its
+            // removal.
             self.schedule_stack_check(id);
             if let Some((name, before)) = item {
                 if let Some(before) = before {

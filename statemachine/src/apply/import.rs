@@ -47,7 +47,8 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Rejects a change that declares a resource and imports an object owned by another instance.
+    /// Checks the imports into resources that `difference` sets and that have no instance yet.
+    /// Rejects the change if another instance already owns an imported object.
     ///
     /// Resources that already have an instance are validated by `check_imports`. Host-bound
     /// resources without an explicit host are validated when the import is applied.
@@ -82,9 +83,9 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Returns whether an instance already owns `object`. Always `false` if the id has a
-    /// disambiguating suffix, which the importer adds to tell apart distinct objects with the same
-    /// id.
+    /// Returns whether an instance already owns `object`. The importer appends a suffix to tell
+    /// apart distinct objects that have the same id. For an id with such a suffix, the result is
+    /// always `false`.
     fn is_object_owned(
         &self,
         type_name: &str,
@@ -125,8 +126,8 @@ impl ApplyContext<'_> {
             .and_then(|id| self.check_import(id, &item.object).map(|()| id));
         match checked {
             Ok(id) => self.record_import(stack, id, &item.resource, item.object),
-            // Record the import anyway, so that the resource waits for the object instead of
-            // creating a new one.
+            // Another instance still owns the object. Record the import anyway, so that the
+            // resource waits for that object instead of creating a new object.
             Err(Rejection::PhysicalIdHeld { physical_id }) => {
                 let message = Message::ImportBlocked { physical_id };
                 self.emit(Some(stack), EventKind::Resolved, message);
@@ -161,7 +162,8 @@ impl ApplyContext<'_> {
         let Some(definition) = resource.definition() else {
             return Err(Rejection::ResourceNotFound { name: name() });
         };
-        // A type that has no external object can be imported only if provider data is supplied.
+        // A type with `derived_id` has no external object to read. Without private provider data in
+        // the request, there is nothing to import.
         if resource.traits().derived_id && object.private.is_empty() {
             return Err(Rejection::NothingToImport { name: name() });
         }
@@ -218,8 +220,8 @@ impl ApplyContext<'_> {
                 return;
             }
             if row.is_unknown() && (row.on_hold || !row.traits.can_probe) {
-                // By naming the object, the operator also asserts that the lost action created no
-                // other object.
+                // An earlier action has an unknown outcome that no probe can determine. Treat the
+                // import as the operator's statement that the action created no other object.
                 self.resolve_as_absent(current);
             }
         }
@@ -242,8 +244,9 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Returns whether the instance adopts an existing object. Always `false` for an obsolete
-    /// instance, because the import applies to its replacement.
+    /// Returns whether the instance is to import an existing object instead of creating a new
+    /// object. Always `false` for an instance that awaits deletion: the resource's pending import
+    /// is meant for the next instance.
     pub(crate) fn is_importing(&self, id: InstanceId) -> bool {
         let row = &self.state.instance(id).row;
         self.state.wanted(id) && self.state.resource(row.resource).row.import.is_some()

@@ -35,7 +35,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Restarts a stack that halted or timed out, after an operator has addressed a resource.
+    /// Lets a halted or timed-out stack continue, with a fresh timeout. Called after an operator
+    /// intervenes on one of its resources, for example with a retry.
     pub(crate) fn resume_after_intervention(&mut self, stack: StackId) {
         if matches!(
             self.state.stack(stack).row.stop,
@@ -102,10 +103,10 @@ impl ApplyContext<'_> {
         Ok(id)
     }
 
-    /// Returns whether an operator may reassign a physical id from `holder` to `id`.
+    /// Returns whether an operator may move a physical id from instance `holder` to instance `id`.
     ///
-    /// If ids are names, a new object may have reused the name. An operator can only reassign ids
-    /// within the same namespace.
+    /// The type's ids must be names, such as paths, which a new object can reuse. With
+    /// `Feature::ResolveWithinNamespace`, both instances must also be in the same namespace.
     fn may_take_name(&self, id: InstanceId, holder: InstanceId) -> bool {
         let namespace = |id: InstanceId| {
             let resource = self.state.instance(id).row.resource;
@@ -130,7 +131,8 @@ impl ApplyContext<'_> {
     }
 
     /// Returns whether no live engine supports the instance's type. Always `false` for an instance
-    /// that requires a specific host, because the operator must forget that host instead.
+    /// that requires a specific host. For such an instance, the operator must instead declare the
+    /// host gone with `anneal engine forget`.
     fn has_no_engine(&self, id: InstanceId) -> bool {
         let definition = self.state.instance(id).row.definition;
         let type_name = &self.state.catalogue.definition(definition).type_name;
@@ -155,9 +157,9 @@ impl ApplyContext<'_> {
         if let Some(holder) = self.other_holder(id, &physical_id) {
             let message = Message::ResolvedReassigned { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            // The id is a name, and the operator says that it now belongs to this instance, so the
-            // previous holder's state is out of date. Any action still running on the holder will
-            // find no object.
+            // The physical id is a reusable name, and the operator says that the name now belongs
+            // to `id`. The record of `holder` is therefore out of date and is removed. If `holder`
+            // has a running action, only clear its id: that action will find no object.
             match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
                 None => self.forget(holder),

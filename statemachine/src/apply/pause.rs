@@ -29,12 +29,12 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Prepares state that was restored from a backup or a single survivor for use in a new
-    /// cluster.
+    /// Prepares recovered state for use in a new cluster. The state comes from a backup or from the
+    /// only surviving member of the old cluster.
     ///
     /// The old cluster may have performed more actions and allocated larger ids than this state
-    /// records. The new cluster therefore starts paused, so that an operator can review the state,
-    /// and advances its id counters to avoid reuse.
+    /// records. The new cluster therefore starts paused, so that an operator can review the state.
+    /// It also advances its id counters, so that no id is reused.
     pub(crate) fn rebootstrap(&mut self) -> Outcome {
         let engines = self.state.engines.iter();
         let live = engines.filter(|(_, engine)| !engine.expired());
@@ -55,18 +55,18 @@ impl ApplyContext<'_> {
         cluster.last_resource = cluster.last_resource.max(index);
         cluster.last_instance = cluster.last_instance.max(index);
         cluster.last_member = cluster.last_member.max(index);
-        // The drained member ids belong to the old cluster.
+        // Clear the list of drained members, because those ids refer to members of the old cluster.
         cluster.drained.clear();
         self.touch_cluster();
         self.pause_cluster(true)
     }
 
-    /// Allows every lost call to be probed from any host, instead of only from the host that made
-    /// it.
+    /// After a cluster recovery, lets any host probe the outcome of an interrupted call. Normally,
+    /// only the host that made the call may do so, using its local record of the call.
     ///
-    /// A host discards a call's result once the cluster has recorded it, which the old cluster may
-    /// have done. A missing record on the host therefore no longer proves that the call was never
-    /// made.
+    /// That record is now unreliable. A host discards the record once the cluster has stored the
+    /// result, which the old cluster may have done. A missing record therefore no longer proves
+    /// that the call was never made.
     fn unpin_all_calls(&mut self) {
         let all = self.state.instances.iter();
         let pinned = all.filter(|(_, instance)| instance.row.pinned_host().is_some());
@@ -74,8 +74,9 @@ impl ApplyContext<'_> {
         pinned.into_iter().for_each(|id| self.unpin_call(id));
     }
 
-    /// Marks each resource that has no object to adopt the one that the old cluster may have
-    /// created for it, so that no duplicates are created.
+    /// Prevents duplicate objects after a cluster is recovered. The old cluster may have created
+    /// objects that the recovered state does not record, so each resource without an object is
+    /// marked to search for such an object and adopt it.
     fn adopt_leftover_objects(&mut self) {
         let may_have_leftover = |id: ResourceId| {
             let resource = self.state.resource(id);
@@ -84,8 +85,9 @@ impl ApplyContext<'_> {
                 instance.row.is_absent() && instance.row.in_flight().is_none()
             });
             let can_adopt = !resource.traits().derived_id && resource.row.import.is_none();
-            // Objects of provider plugins have no ownership tag. If the create has already failed,
-            // an object with the same name belongs to another owner.
+            // Do not adopt an object for a provider plugin resource whose create has already
+            // failed. An existing object of that name belongs to another owner, and plugin objects
+            // have no ownership tag that would reveal this.
             let create_failed = resource.traits().outlives_engine && resource.retry_state.is_some();
             resource.definition().is_some() && can_adopt && has_no_object && !create_failed
         };

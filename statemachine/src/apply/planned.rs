@@ -1,4 +1,5 @@
-//! Applies the actions that a reviewed plan dictates, in the log entry that commits the change.
+//! Applies the explicit actions of a reviewed plan, such as tainting an instance or removing it
+//! from the state. These actions take effect in the same log entry as the plan's change.
 
 use crate::command::{Consent, PlannedActions, Policy};
 use crate::context::ApplyContext;
@@ -8,9 +9,11 @@ use crate::outcome::Rejection;
 use crate::row::{ObservedState, ReportedDrift};
 
 impl ApplyContext<'_> {
-    /// Rejects a change if an instance that the plan forgets, taints or restores is busy or in an
-    /// unknown state. Skipping the action would delete the object, or lose the requested
-    /// replacement.
+    /// Rejects a change if an instance in the plan's `forget`, `taint` or `restore` list has a
+    /// running action or an unknown state.
+    ///
+    /// Such an instance cannot just be skipped: an object that should be kept would be deleted, or
+    /// a requested replacement would be lost.
     pub(crate) fn check_planned_actions(&self, consent: &Consent) -> Result<(), Rejection> {
         let Some(actions) = consent.actions() else {
             return Ok(());
@@ -33,7 +36,8 @@ impl ApplyContext<'_> {
             self.move_to_host(stack, host);
         }
         self.wake_cascades(stack);
-        // The definitions of restored instances are applied later, so these are not wanted yet.
+        // Remember which instances have their deletion cancelled. `State::wanted` is still false
+        // for them, because their definitions are applied after these actions.
         let mut restored = Vec::new();
         if self.state.has(Feature::Configurations) {
             self.set_plan(stack, &actions.order, &actions.skip);
@@ -78,8 +82,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Puts an instance back into use, unless its resource has a newer object. Returns whether the
-    /// instance was restored.
+    /// Cancels the deletion of an instance and puts the instance back into use. Returns `false` if
+    /// the instance cannot be restored, for example because its resource has a newer object.
     fn cancel_deletion(&mut self, id: InstanceId) -> bool {
         let row = &self.state.instance(id).row;
         if !row.is_restorable_by_plan() || self.has_successor(id) {
@@ -130,10 +134,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Turns the replacements that an earlier plan derived from its values back into updates.
+    /// Cancels the replacements that an earlier plan scheduled because of changed values and that
+    /// have not started. These instances are updated instead.
     ///
-    /// An instance that the earlier plan deletes first has the cascade flag while it waits for its
-    /// step, so that flag must not exclude the instance.
+    /// The filter must ignore `cascade_replace`. An instance that the earlier plan deletes before
+    /// creating its replacement has that flag set while the deletion is waiting.
     fn cancel_planned_replacements(&mut self, stack: StackId) {
         let drifted = self.state.stack(stack).drifted.iter().copied();
         let is_waiting = |id: &InstanceId| {

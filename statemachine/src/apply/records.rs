@@ -1,4 +1,5 @@
-//! Writes namespace records.
+//! Writes the versioned key-value records of a namespace, such as its secrets and its plans under
+//! review.
 
 use crate::context::ApplyContext;
 use crate::outcome::{Outcome, Rejection};
@@ -6,8 +7,8 @@ use crate::record::{Record, RecordKind, RecordWrite};
 use crate::row::{RowKey, RowValue};
 
 impl ApplyContext<'_> {
-    /// Deletes all reviews of a recovered cluster, because the lost cluster may have used or revoked
-    /// their approvals.
+    /// Deletes all plans stored for review when a cluster is recovered. The recovered state may be
+    /// outdated, and may contain approvals that the old cluster has already used or revoked.
     pub(super) fn discard_reviews(&mut self) {
         let reviews = self.state.records.list(RecordKind::Plan, None);
         let deletions = reviews.map(|(key, _)| RecordWrite {

@@ -29,8 +29,9 @@ impl ApplyContext<'_> {
         for item in items {
             outcomes.push(self.apply_report(item));
             self.reported = ReportedScope::default();
-            // The results of a chunk arrive in dependency order, so run the rules now: the next
-            // item may require this one to be settled.
+            // Run the convergence rules after each item, not once at the end. The results of a
+            // chunk arrive in dependency order, and the next item may need this resource to be
+            // settled already.
             self.apply_rules();
         }
         Outcome::Reported(outcomes)
@@ -72,9 +73,11 @@ impl ApplyContext<'_> {
         ReportOutcome::Counts
     }
 
-    /// Records the scope in which the physical id of the next report is unique. If another instance
-    /// has the same id but was stored without a scope, also stores the scope that the engine
-    /// computed for it.
+    /// Remembers the id scope of the report that is about to be applied, that is, the location and
+    /// account within which its physical id is unique.
+    ///
+    /// The engine may also have computed the scope of another instance that has the same id but no
+    /// stored scope. That scope is stored too.
     fn accept_scope(&mut self, reported: ReportedScope) {
         if !self.state.has(Feature::IdsAreScoped) {
             return;
@@ -88,8 +91,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the start of the action being reported, if the feature level records start times in
-    /// events.
+    /// Returns when the instance's running action started, for the event that reports its result.
+    /// Returns `None` if `Feature::EventStartTimes` is not enabled.
     fn reported_action_start(
         &self,
         id: InstanceId,
@@ -100,8 +103,8 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(id).row;
         let begun = action_start(self.state, id, self.stamp)?;
         let begun = match row.signal_wait {
-            // The start was already reported in the event emitted when the instance began waiting
-            // for a signal.
+            // Index 0 avoids reporting the start twice. An event already reported it when the
+            // instance began waiting for a signal.
             Some(_) => ActionStart { index: 0, ..begun },
             None => begun,
         };
@@ -181,7 +184,8 @@ impl ApplyContext<'_> {
         let (owner, physical_id) = (row.resource, row.physical_id.clone());
         let is_last = row.is_current() && self.state.resource(owner).definition().is_none();
         if is_last && self.reach_hook_after(owner, Hook::PostDelete) {
-            // Keep the instance, so that its dependencies are not deleted until the hook is
+            // The object is deleted, but the resource now waits at its `post-delete` hook. Keep the
+            // instance in the state, so that its dependencies are not deleted until the hook is
             // cleared.
             return self.edit(id, |row| {
                 row.assignment = None;
@@ -198,8 +202,9 @@ impl ApplyContext<'_> {
         self.forget(id);
     }
 
-    /// Handles an update that the provider cannot perform in place. Starts a replacement, unless
-    /// the desired state has changed since the assignment.
+    /// Handles a provider's report that an update cannot be done in place. Starts replacing the
+    /// object, unless the report is outdated because the desired state changed after the update was
+    /// assigned.
     fn on_needs_replace(
         &mut self,
         id: InstanceId,
@@ -251,11 +256,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Reverts an assignment that the engine never started.
+    /// Reverts an assignment that the engine declined without calling the provider.
     ///
-    /// If the assignment was a retry of a lost create, the instance stays `Unknown`, because only a
-    /// probe can resolve that state. The record of the intended effect is kept, so that the probe
-    /// knows which object to search for.
+    /// If the assignment was retrying an interrupted create, the earlier call may still have
+    /// created an object, so the instance stays `Unknown` until a probe runs. `row.effect` is kept,
+    /// so that the probe knows which object to search for.
     fn on_declined(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: &Text) {
         let first_attempt = |row: &crate::row::InstanceRow| {
             let key = row.effect.as_ref().map(|effect| effect.key);

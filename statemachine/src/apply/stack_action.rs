@@ -1,7 +1,8 @@
-//! Tracks the last stack-level action, its result, and recently deleted stacks.
+//! Tracks each stack's last operation (such as create or update) and its result, and the list of
+//! recently deleted stacks.
 //!
-//! The convergence rules never read this information. It is reported to users, and shows whether a
-//! suspension is unfinished.
+//! This information is shown to users, and is used to detect that a stack is still being suspended.
+//! The convergence rules never read it.
 
 use crate::command::StackAction;
 use crate::context::ApplyContext;
@@ -89,7 +90,8 @@ impl ApplyContext<'_> {
         };
         let in_progress = last.result.is_none() && last.action != StackAction::Check;
         if converged {
-            // A failed action also completes if the stack has since recovered.
+            // Complete the stack action in progress. An action that was marked as failed also
+            // becomes complete if the stack has only now recovered and converged.
             let completes =
                 in_progress || (last.result == Some(StackActionResult::Failed) && !was_converged);
             if completes {
@@ -105,8 +107,9 @@ impl ApplyContext<'_> {
         false
     }
 
-    /// Starts a drift check. Returns `true` if another stack action is in progress, in which case
-    /// the check still runs but is not recorded as the last action.
+    /// Starts a drift check and records the check as the stack's last action. If another action,
+    /// such as an update, is in progress, the check runs without being recorded, and the result is
+    /// `true`.
     pub(crate) fn begin_check(&mut self, id: StackId) -> bool {
         let last = self.state.stack(id).row.last_action;
         let is_busy = last.is_some_and(|last| last.result.is_none());

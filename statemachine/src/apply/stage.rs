@@ -39,9 +39,9 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(Rejection::DuplicateResource { name });
         }
         let stack_id = part.stack.filter(|id| self.state.stacks.contains_key(id));
-        // Set and removed resources are counted separately, so that a stack at the size limit can
-        // still replace all of its resources. If the limit was lowered below the stack's size, the
-        // current size is allowed instead.
+        // Apply the resource limit to `set` and `remove` separately rather than to their sum, so
+        // that a stack at the limit can still replace all its resources. If the limit was lowered
+        // below the stack's size, the current size is allowed instead.
         let declared_count = stack_id.map_or(0, |id| self.state.stack(id).declared.names);
         let (sets, removes) = stage.map_or((0, 0), Stage::size);
         let larger = (sets + part.set.len() as u64).max(removes + part.remove.len() as u64);
@@ -187,9 +187,11 @@ impl ApplyContext<'_> {
         Ok((difference, cause, declared))
     }
 
-    /// Validates a staged change using the comparison accumulated from its parts, which keeps the
-    /// commit cheap. The comparison is recomputed only after a restart or if the stack's revision
-    /// has changed.
+    /// Validates a staged change against the stack's current resources.
+    ///
+    /// Each part was compared with the stack on arrival, and reusing those results keeps the commit
+    /// cheap. The comparison is repeated only after a restart or if the stack's revision has
+    /// changed.
     fn check_staged(
         &self,
         id: Option<StackId>,
@@ -214,7 +216,8 @@ impl ApplyContext<'_> {
         self.check_compared(comparison, cause)
     }
 
-    /// Commits a staged change as `revision` and appends it to the stack's queue.
+    /// Commits a staged change as `revision`. Its resource changes are queued on the stack, to be
+    /// applied in batches.
     pub(crate) fn commit_stage(
         &mut self,
         id: StackId,
@@ -232,7 +235,8 @@ impl ApplyContext<'_> {
         self.state.queues.insert(id);
     }
 
-    /// Expires a staged change, so that the next `FireDeadlines` entries drop its items.
+    /// Marks a staged change as expired instead of deleting it at once. Later `FireDeadlines`
+    /// commands delete its items in batches.
     fn drop_stage_later(&mut self, id: RequestId) {
         self.stage_entry(id).row.expires_ms = Some(0);
         self.touch_stage(id);

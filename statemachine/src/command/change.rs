@@ -112,9 +112,11 @@ pub struct Policy {
     pub stateful: Option<bool>,
     /// Overrides [`StackOptions::allow_destructive_repair`].
     pub allow_destructive_repair: Option<bool>,
-    /// Set if the resource only reads external data. Every user submission reads the data again,
-    /// but does not consent to the consequences of a new result. A changed result that a background
-    /// check finds is only reported.
+    /// Set if the resource only reads external data, like a Terraform data source.
+    ///
+    /// Every user submission reads the data again, but does not consent to deletions or
+    /// replacements that a new result causes. If a background drift check finds a new result, the
+    /// change is only reported.
     pub read_only: bool,
     /// Properties that are set on create and ignored afterwards, as JSON pointers. The empty
     /// pointer selects all properties. Only engines and the planner interpret these paths.
@@ -122,8 +124,9 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// Returns whether the resource is affected by every submission of the stack, even an unchanged
-    /// one, because it has hooks or a forced update.
+    /// Returns whether resubmitting an unchanged template still affects the resource. This is the
+    /// case if the resource has hooks, sets `always_update`, or is read-only and must be read
+    /// again.
     pub(crate) fn reacts_to_submission(&self) -> bool {
         self.always_update || self.read_only || !self.hooks.is_empty()
     }
@@ -157,8 +160,8 @@ pub struct TypeTraits {
     pub cancellable: bool,
     /// Maximum time from the end of a call until its effect is visible, in milliseconds.
     pub lag_ms: u32,
-    /// The provider can only probe by physical id. An operator must resolve a create that is lost
-    /// before its id is known.
+    /// The provider can find an object only by its physical id. If a create is interrupted before
+    /// the id is known, an operator must state whether the object exists.
     pub by_id_only: bool,
     /// Objects cannot be updated in place. If a referenced object is replaced delete-first, this
     /// object is deleted before that replacement and recreated afterwards.
@@ -176,8 +179,8 @@ pub struct TypeTraits {
 }
 
 impl TypeTraits {
-    /// Returns the traits for a reference to an externally managed object. Such a resource owns no
-    /// object and reads the referenced object by id.
+    /// Returns the traits that apply when a resource of this type sets `external_id`. Such a
+    /// resource owns no object, and only reads an externally managed object by id.
     pub fn for_reference(self) -> TypeTraits {
         TypeTraits {
             host_bound: self.host_bound,
@@ -215,7 +218,8 @@ pub struct SetResource {
     pub name: Text,
     /// The desired definition, or `None` if the resource's condition is false.
     pub definition: Option<Definition>,
-    /// The part of the stored template that declares the resource.
+    /// The excerpt of the template that declares this resource. Templates are stored as one such
+    /// fragment per resource, plus a head with the remaining sections.
     pub fragment: Blob,
     /// Parameters that the definition depends on. Used to find the resources affected by a
     /// parameter change.
@@ -233,8 +237,8 @@ pub struct ExistingObject {
 }
 
 impl ExistingObject {
-    /// Returns whether no id was specified, so that the provider must search for an object left by
-    /// a lost cluster.
+    /// Returns whether the import has no physical id. The provider must then search for an object
+    /// that the old cluster created before the state was recovered.
     pub fn is_leftover(&self) -> bool {
         self.physical_id.is_empty()
     }
@@ -265,16 +269,16 @@ pub struct Difference {
     pub imports: Vec<Import>,
     /// Overrides the stack action that is reported for this change.
     pub action: Option<StackAction>,
-    /// Set if no user submitted this change, and the cluster itself re-expanded the existing
-    /// template with newer information.
+    /// Set if no user submitted this change. Instead, the cluster recompiled the stored template
+    /// with newer information, such as the size of a group.
     pub automatic: bool,
     /// The deletions and replacements that the change consents to.
     pub consent: Consent,
 }
 
 impl Difference {
-    /// Returns whether a user submitted this change, which re-arms hooks and triggers forced
-    /// updates. Suspending or resuming a stack does not count.
+    /// Returns whether a user submitted this change. Such a change makes hooks pause again and
+    /// updates resources that set `always_update`. Suspending or resuming a stack does not count.
     pub(crate) fn is_user_submission(&self) -> bool {
         let is_suspend_or_resume = matches!(
             self.action,
@@ -284,7 +288,8 @@ impl Difference {
     }
 }
 
-/// A stack-level operation, as reported to users and clients.
+/// An operation on a whole stack, as shown in its status and events. Distinct from `Action`, which
+/// is an operation on a single instance.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum StackAction {
     Create,
@@ -304,8 +309,8 @@ pub enum StackAction {
     Restore,
     /// Save the current revision as a snapshot.
     Snapshot,
-    /// An automatic re-expansion of the same template, which is reported as part of the previous
-    /// action.
+    /// The cluster recompiled the unchanged template, for example because the size of a group
+    /// became known. Users see this as part of the previous stack action.
     Expand,
 }
 
@@ -357,11 +362,11 @@ pub struct StackOptions {
     pub protect: bool,
     /// User-defined tags, sorted and deduplicated.
     pub tags: Box<[Text]>,
-    /// Whether the stack's servers should be suspended. The node translates this option into
-    /// definition changes.
+    /// Whether the stack's servers should be suspended. The planner carries this out by changing
+    /// the servers' definitions.
     pub suspended: bool,
-    /// Lets drift repair and automatic revisions delete or replace stateful objects without
-    /// approval.
+    /// Lets changes that no user submitted delete or replace stateful objects without approval.
+    /// Such changes are drift repairs and the revisions that the cluster creates itself.
     pub allow_destructive_repair: bool,
 }
 
@@ -452,7 +457,8 @@ pub enum Change {
     TakeSnapshot {
         /// User-defined name of the snapshot.
         name: Text,
-        /// Whether copies of the stack's volumes and servers belong to the snapshot.
+        /// Whether the snapshot includes copies of the stack's volumes and servers, in addition to
+        /// its revision.
         has_data: bool,
     },
     /// Deletes a snapshot.
@@ -482,8 +488,9 @@ pub struct StagePart {
     pub stage: RequestId,
     /// Zero-based part number. Duplicate parts are ignored.
     pub part: u32,
-    /// The target stack, if it exists. Allows resources to be counted as the parts arrive instead
-    /// of at commit time.
+    /// The stack to change, or `None` if the stack does not exist yet. Lets the state machine
+    /// compare each part with the stack on arrival, instead of counting all resources at commit
+    /// time.
     pub stack: Option<StackId>,
     /// Resources to add or modify.
     pub set: Vec<SetResource>,
@@ -491,7 +498,8 @@ pub struct StagePart {
     pub remove: Vec<Text>,
 }
 
-/// Commits a staged change.
+/// Commits a staged change: a change that was too large for one log entry and was written as
+/// several parts. The parts take effect only through this command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CommitStaged {
     pub stage: RequestId,

@@ -13,56 +13,67 @@ pub const MAX_PLANNED_ACTIONS: usize = 5_000;
 /// The deletions and replacements that a stack change consents to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Consent {
-    /// Everything that follows from the change, until the stack converges. Used for a submission
-    /// without a plan, and for a rollback.
+    /// Consents to every deletion and replacement that the change causes, until the stack
+    /// converges. Used for a submission without a plan, and for a rollback.
     #[default]
     Submission,
-    /// The resources that the change removes, and the listed instances.
+    /// Consents to deleting the resources that the change removes, and to deleting or replacing the
+    /// instances listed here.
     Plan {
         approval: Approval,
         /// Instances to replace even if their provider requires no replacement.
         replace: Vec<InstanceId>,
     },
-    /// Like [`Consent::Plan`], for a plan that also dictates actions. The plan has already checked
-    /// the protection of the resources that the change removes.
+    /// Like [`Consent::Plan`], but the plan also lists actions to perform, such as forced updates.
+    /// Whether the removed resources are protected was already checked during planning.
     Actions(Box<PlannedActions>),
-    /// Only the resources that the change removes. Used when a signal resizes a group.
+    /// Consents only to deleting the resources that the change removes. Used when a scaling signal
+    /// resizes a group.
     Removals,
-    /// Nothing, unless the stack or resource allows destructive repairs.
+    /// Consents to nothing. A stateful object is then deleted or replaced without approval only if
+    /// its stack or resource sets `allow_destructive_repair`.
     Withheld,
 }
 
-/// The actions of a reviewed plan that do not follow from the changed definitions alone.
+/// The actions that a reviewed plan lists explicitly, because the state machine could not derive
+/// them by comparing the old and new definitions.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct PlannedActions {
     /// Instances that may be deleted or replaced.
     pub destroy: Vec<InstanceId>,
-    /// Instances to replace because of their new values. The next plan cancels such a replacement
-    /// if the replacement has not started and that plan does not list the instance again.
+    /// Instances to replace because their new property values require a replacement. If the
+    /// replacement has not started when the next plan is applied, that plan must list the instance
+    /// again, or the replacement is cancelled.
     pub replace: Vec<InstanceId>,
-    /// Instances to replace on request, which later plans do not cancel.
+    /// Instances whose replacement a user explicitly requested. Unlike those in `replace`, these
+    /// replacements are not cancelled by a later plan.
     pub taint: Vec<InstanceId>,
-    /// Instances to update even if their fingerprints are unchanged, whatever the drift policy.
+    /// Instances to update even if their definitions and referenced values are unchanged. The
+    /// update runs even if the drift policy is to report drift only.
     pub update: Vec<InstanceId>,
-    /// Instances to put back into use, because their deletion has not succeeded and the plan has
-    /// found their objects.
+    /// Instances whose unfinished deletion is cancelled. The plan found that their objects still
+    /// exist, and puts them back into use.
     pub restore: Vec<InstanceId>,
-    /// Instances that the plan does not cover. Until the next plan, a change of their inputs causes
-    /// no update.
+    /// Instances that were left out of the plan. Until the next plan is applied, they are not
+    /// updated when a value that they reference changes.
     pub skip: Vec<InstanceId>,
-    /// The order of the actions. The next revision discards this order.
+    /// The order in which the plan's actions must run. The order applies only until the stack's
+    /// next revision.
     pub order: Vec<PlannedStep>,
     /// Instances whose objects no longer exist. Resources that are still declared are recreated.
     pub vanished: Vec<InstanceId>,
     /// Instances to remove from the state without deleting their objects.
     pub forget: Vec<InstanceId>,
-    /// The host to which all resources of the stack move, because their host has left the cluster.
-    /// A definition cannot specify the host of a removed resource that still awaits deletion.
+    /// The new host for all resources of the stack, if their previous host has left the cluster.
+    ///
+    /// Setting the host in each definition would not be enough: a resource that was removed from
+    /// the template has no new definition, but still needs a host to run its deletion.
     pub host: Option<Text>,
 }
 
 impl PlannedActions {
-    /// Returns the total length of the lists that cause an action.
+    /// Returns the number of planned actions. `skip` and `order` cause no action and are not
+    /// counted.
     pub fn count(&self) -> usize {
         let lists = [
             &self.destroy,
@@ -82,26 +93,29 @@ impl PlannedActions {
 pub struct Approval {
     /// Instances that may be deleted or replaced.
     pub destroy: Vec<InstanceId>,
-    /// Instances whose suspended drift repair may continue. This does not permit a replacement.
+    /// Instances whose drift repair was waiting for approval and may now continue. This approval
+    /// does not allow the repair to replace the object.
     pub repair: Vec<InstanceId>,
 }
 
-/// A [`Consent`] without its lists, which is stored with a change that is applied in batches.
+/// The kind of a [`Consent`], without any lists of instances. Stored with a large change while the
+/// change is applied over several log entries.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ConsentScope {
-    /// See [`Consent::Submission`].
+    /// Consents to every deletion and replacement that the change causes. See
+    /// [`Consent::Submission`].
     #[default]
     Submission,
-    /// See [`Consent::Plan`].
+    /// Consents only to the deletions and replacements of an applied plan. See [`Consent::Plan`].
     Plan,
-    /// See [`Consent::Removals`].
+    /// Consents only to deleting the resources that the change removes. See [`Consent::Removals`].
     Removals,
-    /// See [`Consent::Withheld`].
+    /// Consents to no deletion or replacement. See [`Consent::Withheld`].
     Withheld,
 }
 
 impl Consent {
-    /// Returns the actions that the change dictates, if any.
+    /// Returns the explicit action lists of a reviewed plan, or `None` for other kinds of consent.
     pub fn actions(&self) -> Option<&PlannedActions> {
         match self {
             Consent::Actions(actions) => Some(actions),
@@ -109,7 +123,7 @@ impl Consent {
         }
     }
 
-    /// Returns the kind of consent, without its lists.
+    /// Returns the kind of this consent, without the lists of instances that a plan carries.
     pub fn scope(&self) -> ConsentScope {
         match self {
             Consent::Submission => ConsentScope::Submission,

@@ -30,7 +30,8 @@ pub enum AssignWork {
     /// Create or update the current instance of a resource.
     Apply {
         resource: ResourceId,
-        /// The desired definition at the time the dispatcher selected the work.
+        /// Digest of the definition to apply: the resource's desired definition when the dispatcher
+        /// selected this work.
         definition: Digest,
     },
     /// Probe an instance whose state is `Unknown`.
@@ -44,7 +45,8 @@ pub enum AssignWork {
 pub struct AssignItem {
     pub work: AssignWork,
     pub engine: EngineRef,
-    /// Deadline for the provider call, in milliseconds of state time.
+    /// Deadline for the provider call, in milliseconds on the state machine's clock
+    /// (`Stamp::state_ms`), not wall time.
     pub not_after_ms: u64,
     /// Items of a command that share this number form a chunk, which a single engine executes in
     /// order.

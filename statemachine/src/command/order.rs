@@ -1,5 +1,5 @@
-//! The order that a reviewed plan requires between its actions, beyond the order that follows from
-//! the dependencies of the new revision.
+//! Extra ordering constraints between the actions of a reviewed plan. They apply in addition to the
+//! dependencies between the resources of the new revision.
 
 use crate::id::{InstanceId, Text};
 
@@ -7,8 +7,9 @@ use crate::id::{InstanceId, Text};
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlannedStep {
     pub actions: StepActions,
-    /// The positions of the earlier steps to wait for. Any step can wait for a
-    /// [`StepActions::DeleteFirst`], but only a [`StepActions::DeleteLast`] can wait for other steps.
+    /// The indexes in `PlannedActions::order` of the earlier steps to wait for. A
+    /// [`StepActions::DeleteLast`] can wait for any kind of step. Other steps can wait only for a
+    /// [`StepActions::DeleteFirst`].
     pub after: Vec<u32>,
 }
 
@@ -16,13 +17,14 @@ pub struct PlannedStep {
 /// change removes or replaces the instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepActions {
-    /// Deletions that wait neither for dependents to be updated, nor for the dependencies of a
-    /// replacement to settle.
+    /// Deletes these instances early. Unlike an ordinary deletion, this does not wait until their
+    /// dependents are updated or until the dependencies of their replacements have settled.
     DeleteFirst(Vec<InstanceId>),
-    /// The creates and updates of the named resources. The step has finished when the resources are
+    /// Creates or updates the named resources. The step finishes when all these resources are
     /// settled.
     Apply(Vec<Text>),
-    /// Deletions that also wait until no other instance depends on the instance.
+    /// Deletes these instances. Each deletion waits for the steps in `after`, and also until the
+    /// instance has no dependents left.
     DeleteLast(Vec<InstanceId>),
 }
 

@@ -18,10 +18,10 @@ pub struct ReportItem {
     pub id_scope: ReportedScope,
 }
 
-/// An attribute value that an instance exposes to its dependents.
+/// The value of one attribute of an object, which other resources can reference.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Value {
-    /// The attribute name, or `None` for the reference id.
+    /// The attribute name, or `None` for the value that `get_resource` returns.
     pub name: Option<Text>,
     /// Digest of `bytes`. See [`crate::digest::value_digest`].
     pub digest: Digest,
@@ -36,20 +36,22 @@ pub struct Value {
 pub struct ReportedObject {
     /// The provider's id for the object. `None` keeps the stored id.
     pub physical_id: Option<Text>,
-    /// All attribute values, including the reference id. They replace the stored values.
+    /// All attribute values of the object, plus the value that `get_resource` returns. These
+    /// replace the stored values.
     pub values: Vec<Value>,
     /// Private provider data. `None` keeps the stored data.
     pub private: Option<Bytes>,
     /// The evaluated properties that were applied. `None` keeps the stored properties.
     pub properties: Option<Bytes>,
-    /// The value actually used for each reference in the definition.
+    /// For each reference in the definition, the digest of the value that the engine used. The
+    /// state machine computes the instance's fingerprint from these digests.
     pub inputs: Vec<Input>,
     /// Set if the object exists but is unhealthy, which prevents the resource from settling.
     pub unhealthy: bool,
     /// A note for the user about an otherwise successful action.
     pub remark: Option<Text>,
-    /// Set if the action completes only after a signal. Only valid for types without an external
-    /// object, because such instances are never probed.
+    /// Set if the action is not complete until the resource receives a signal. Only valid for
+    /// instances that are never probed, which means types without an external object.
     pub signal_wait: Option<SignalWait>,
 }
 
@@ -58,7 +60,8 @@ pub struct ReportedObject {
 pub struct SignalWait {
     /// Maximum wait, in milliseconds. If `None`, only the stack's timeout applies.
     pub timeout_ms: Option<u64>,
-    /// Whether signals in the stack's inbox also resume the action.
+    /// Whether a signal sent to the stack as a whole, rather than to this instance, also resumes
+    /// the action.
     pub reads_inbox: bool,
 }
 
@@ -73,7 +76,8 @@ pub enum ErrorClass {
     Permanent,
     /// The object's name is already in use.
     Conflict,
-    /// The action is polling for an external condition. Never counts as an attempt.
+    /// Not a real error: the action is waiting for an external condition and must be called again.
+    /// Does not count towards the retry limit.
     Pending,
 }
 
@@ -92,7 +96,8 @@ pub struct Failure {
     pub retry_after_ms: Option<u64>,
     /// The object's id, if known.
     pub physical_id: Option<Text>,
-    /// State of the partially applied object, which the provider may need in order to delete it.
+    /// The state of the object after the action failed partway. The provider may need this state to
+    /// delete the object later.
     pub partial_object: Option<Box<PartialObject>>,
 }
 
@@ -112,7 +117,7 @@ pub enum ProbeResult {
     Absent,
     /// The object exists and matches the target of the lost action.
     MatchesTarget(ReportedObject),
-    /// The object exists but differs from the target of the lost action.
+    /// The object exists, but is not in the state that the interrupted action was meant to produce.
     Differs(ReportedObject),
     /// The provider cannot determine the object's state.
     Inconclusive { message: Text },
@@ -127,9 +132,11 @@ pub enum ActionResult {
     NeedsReplace {
         /// Describes the properties that force the replacement.
         reason: Text,
-        /// Set if only drift requires the replacement, which a submission does not consent to.
+        /// Set if the replacement is needed only to repair drift. The consent that a user gives by
+        /// submitting a template does not cover such a replacement.
         is_repair: bool,
-        /// Set if an edit of the definition requires the replacement even without the pending drift.
+        /// Set if the user's edit of the definition requires the replacement by itself, regardless
+        /// of any drift that is also waiting for repair.
         is_requested: bool,
         /// Set if the old and new objects might have the same name, in which case deleting the old
         /// one could destroy the new one.
@@ -156,10 +163,11 @@ pub enum ActionResult {
     Conflict {
         /// The provider's error message.
         message: Text,
-        /// The conflicting name.
+        /// The name that the create found to be in use, as a physical id.
         physical_id: Option<Text>,
     },
-    /// A physical id that became known after the action was reported or lost.
+    /// Delivers a physical id that the engine learned too late, after the action's result was
+    /// already reported or the action was considered lost.
     LatePhysicalId { physical_id: Text },
 }
 
@@ -204,7 +212,8 @@ pub enum DriftObservation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObserveItem {
     pub instance: InstanceId,
-    /// The instance's `last_change` when the read began. Used to discard stale observations.
+    /// The instance's `last_change` index when the drift check began to read the object. If the
+    /// instance has changed since, the observation is stale and is discarded.
     pub last_change: u64,
     pub observation: DriftObservation,
 }

@@ -1,24 +1,26 @@
-//! The scope within which a physical id is unique. Engines compute scopes; the state machine only
-//! compares them.
+//! Id scopes. A physical id may be unique only within a location and an account, which together
+//! form its scope. Engines compute scopes; the state machine only compares them.
 
 use crate::id::InstanceId;
 
-/// The scope within which a physical id is unique. Two instances with the same type, host and id
-/// refer to the same object only if their scopes [overlap](Self::overlaps).
+/// The location and account within which a physical id is unique. For example, two REST collections
+/// may each contain an object with id `1`. Two instances with the same type, host and id refer to
+/// the same object only if their scopes [overlap](Self::overlaps).
 ///
 /// The default scope covers all objects of the type. It applies to instances stored before
 /// [`Feature::IdsAreScoped`](crate::level::Feature::IdsAreScoped) was enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct IdScope {
-    /// Digest of the location that issues the ids, such as a REST collection. Zero matches any
-    /// location.
+    /// Digest of the place that assigns the physical ids, such as a collection in a REST API. Zero
+    /// matches any location.
     pub location: u64,
     /// Digest of the account within the location. Zero matches any account.
     pub account: u64,
 }
 
 impl IdScope {
-    /// Returns whether the scope is narrower than the whole type.
+    /// Returns whether the scope names a specific location. Otherwise, the scope covers all objects
+    /// of the resource type.
     pub fn is_scoped(self) -> bool {
         self.location != 0
     }
@@ -31,22 +33,24 @@ impl IdScope {
             || (self.location == other.location && matches(self.account, other.account))
     }
 
-    /// Widens the scope to all accounts in the same location.
+    /// Returns a copy of this scope that keeps the location but matches any account.
     #[must_use]
     pub fn in_any_account(self) -> IdScope {
         IdScope { account: 0, ..self }
     }
 }
 
-/// The scope of the physical id in a report.
+/// Part of an engine's report: the location and account within which the reported physical id is
+/// unique.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct ReportedScope {
-    /// The scope of the reporting instance. The default leaves the stored scope unchanged.
+    /// The scope within which the reported physical id is unique. `IdScope::default()` leaves the
+    /// instance's stored scope unchanged.
     pub scope: IdScope,
-    /// Whether instances in the same scope may share an id without conflict. If so, all of them are
-    /// kept, and only the last one deletes the object.
+    /// Whether several instances in this scope may own the same object. If so, equal ids are not a
+    /// conflict, and the object is deleted only with the last of these instances.
     pub shared: bool,
-    /// Another instance that has the same id but was stored without a scope, paired with the scope
-    /// that the engine computed from its properties.
+    /// Fills in the missing scope of another instance that has the same physical id. Holds that
+    /// instance and the scope that the engine computed from its properties.
     pub unscoped_holder: Option<(InstanceId, IdScope)>,
 }

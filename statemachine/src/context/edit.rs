@@ -65,7 +65,7 @@ impl ApplyContext<'_> {
     }
 
     /// Sets whether an instance must be replaced because one of its dependencies is being replaced.
-    /// The resource is not marked as unsettled.
+    /// Unlike `edit`, this queues the resource for evaluation without marking it as unsettled.
     pub(crate) fn set_cascade_replace(&mut self, id: InstanceId, cascade: bool) {
         let row = &mut self.state.instance_mut(id).row;
         if std::mem::replace(&mut row.cascade_replace, cascade) != cascade {
@@ -134,7 +134,8 @@ impl ApplyContext<'_> {
             (true, false) => self.on_action_ended(id),
             _ => {}
         }
-        // A late report can change the observed state even while an action is running.
+        // Compare the observed state as well as the lifecycle state. A late report of an earlier
+        // action can change the observed state while another action is still running.
         if before != after || observed_before != observed_after {
             self.wake_neighbours(id);
         }
@@ -144,8 +145,9 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Like `edit`, but does not mark the resource as unsettled or re-evaluate related instances.
-    /// `change` must not alter the lifecycle state.
+    /// Modifies bookkeeping fields of an instance's row. Unlike `edit`, does not mark the resource
+    /// as unsettled or re-evaluate related instances. Panics if `change` alters the lifecycle
+    /// state.
     pub(crate) fn edit_metadata(&mut self, id: InstanceId, change: impl FnOnce(&mut InstanceRow)) {
         let instance = self.state.instance_mut(id);
         let before = LifecycleState::of(&instance.row);
@@ -279,7 +281,8 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Re-evaluates an obsolete or replaced instance after its dependents have changed.
+    /// Called when the dependents of an instance change. If the instance awaits deletion,
+    /// re-evaluates its resource, because the deletion may no longer be blocked.
     fn wake_deposed(&mut self, id: InstanceId) {
         if let Some(instance) = self.state.instances.get(&id)
             && (instance.unwanted || !instance.row.is_current())
@@ -352,8 +355,8 @@ impl ApplyContext<'_> {
         self.state.resource_mut(from).current = None;
     }
 
-    /// Sets an instance's physical id. Ids without a scope must be unique among the instances that
-    /// have no scope.
+    /// Sets an instance's physical id and updates the id indexes. If the instance has no `IdScope`,
+    /// no other instance without a scope may already hold that id.
     pub(crate) fn set_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let row = &self.state.instance(id).row;
         if row.physical_id == physical_id {
@@ -381,8 +384,8 @@ impl ApplyContext<'_> {
         self.touched.instances.insert(id);
     }
 
-    /// Updates the scope in which an instance's physical id is unique. A scope can be narrowed or
-    /// moved, but never removed.
+    /// Sets the location and account within which an instance's physical id is unique. A `scope`
+    /// without a location is ignored, so an instance never loses its scope.
     pub(crate) fn set_id_scope(&mut self, id: InstanceId, scope: IdScope) {
         let row = &self.state.instance(id).row;
         if !scope.is_scoped() || row.id_scope == scope {
@@ -457,7 +460,9 @@ impl ApplyContext<'_> {
         let has_vanished =
             self.state.wanted_unless_cascaded(id) && self.state.instance(id).row.seen_present;
         if has_vanished {
-            // No user asked for this object to disappear.
+            // The object disappeared although the template still declares it, so record drift.
+            // Recreating the object is then an automatic repair, not a change that a user
+            // requested.
             let (owner, needs_consent) = (instance_owner(self, id), self.needs_consent(id));
             self.record_drift(owner);
             let extras = &mut self.state.resource_mut(owner).row.extras;
@@ -526,8 +531,8 @@ impl ApplyContext<'_> {
     /// Writes a tombstone, so that a late report can still be attributed to the instance.
     fn write_tombstone(&mut self, id: InstanceId, has_vanished: bool) {
         let row = &self.state.instance(id).row;
-        // The provider may be wrong about a vanished object. A late report of the same id must then
-        // not turn the object into an orphan, which would be deleted.
+        // The provider may have wrongly reported a stateful object as gone. Spare such an object: a
+        // late report with the same physical id must not cause it to be deleted as an orphan.
         let is_spared = has_vanished && self.needs_consent(id);
         let resource = &self.state.resource(row.resource).row;
         let stack = &self.state.stack(resource.stack).row;
@@ -548,8 +553,8 @@ impl ApplyContext<'_> {
         self.touch_tombstone(id);
     }
 
-    /// Re-evaluates an instance whose name another resource wants, because such a conflict affects
-    /// when the instance can be deleted.
+    /// Re-evaluates `holder`, whose object has a name that another resource needs. The conflict may
+    /// allow the object to be deleted earlier, to free the name.
     pub(crate) fn wake_holder(&mut self, holder: InstanceId) {
         if self.state.has(Feature::NeededNamesAreFreed)
             && let Some(instance) = self.state.instances.get(&holder)

@@ -27,7 +27,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Removes and returns the stacks that must be checked when the entry finishes.
+    /// Returns the stacks whose status must be re-evaluated at the end of this log entry, and
+    /// clears that list.
     pub(crate) fn take_stacks_to_check(&mut self) -> Vec<crate::id::StackId> {
         std::mem::take(&mut self.touched.to_check).into_sorted()
     }

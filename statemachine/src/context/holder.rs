@@ -1,8 +1,8 @@
-//! Finds the holder of an object, meaning the instance that owns it.
+//! Finds the *holder* of an object: the instance that owns the object.
 //!
-//! A provider plugin may give several objects the same id, so their physical ids carry a suffix
-//! that tells them apart. Several stacks may also find the same object by its display id, which
-//! omits the suffix. There are therefore separate lookups by physical id and by display id.
+//! There are two lookups. A provider plugin may give several objects the same id, so Anneal appends
+//! a suffix to form a unique *physical id*. The id without the suffix is the *display id*. Looking
+//! up the display id detects that several stacks have found the same object.
 
 use crate::command::{IdScope, TypeTraits, Value};
 use crate::context::ApplyContext;
@@ -29,8 +29,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the scope of the instance's physical id, preferring the report being applied over
-    /// the stored value.
+    /// Returns the scope within which the instance's physical id is unique. If the engine report
+    /// being applied specifies a scope, that scope overrides the stored scope.
     pub(crate) fn scope_of(&self, id: InstanceId) -> IdScope {
         match self.reported.scope.is_scoped() {
             true => self.reported.scope,
@@ -38,7 +38,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns another instance that holds this physical id in an overlapping scope.
+    /// Returns an instance other than `id` that owns the same object: the instance has
+    /// `physical_id`, and its `IdScope` overlaps that of `id`.
     pub(crate) fn other_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
         let scope = self.scope_of(id);
         self.state.other_holders(id, physical_id, scope).next()
@@ -50,15 +51,16 @@ impl ApplyContext<'_> {
         id: InstanceId,
         physical_id: &str,
     ) -> Option<InstanceId> {
-        // The conflict proves that the provider can see the object, so search all accounts.
+        // The create collided with the object, so the object is visible from this account even if
+        // another account owns it. Search for the owner in all accounts.
         let scope = self.scope_of(id).in_any_account();
         let in_scope = self.state.other_holders(id, physical_id, scope).next();
         if in_scope.is_some() || !self.reported.shared {
             return in_scope;
         }
-        // A shared scope is derived from the definition, so it may have changed with the
-        // definition. In that case, the object belongs to the instance being replaced or to a
-        // resource that the same change removed.
+        // No owner is in this scope. But with `shared` ids, the scope is computed from the
+        // definition, so the owner may be stored under the scope of an older definition. Search all
+        // scopes for an instance of this stack that is being replaced or removed.
         let stack_of = |id: InstanceId| {
             let resource = self.state.instance(id).row.resource;
             self.state.resource(resource).row.stack
@@ -69,18 +71,19 @@ impl ApplyContext<'_> {
         all.find(|holder| !self.state.wanted(*holder) && stack_of(*holder) == stack_of(id))
     }
 
-    /// Returns another instance whose ownership prevents `id` from taking the scoped id
-    /// `physical_id`, if any.
+    /// Returns another instance that already owns `physical_id`, if that prevents `id` from owning
+    /// the object. Used for ids that are unique only within an `IdScope`.
     fn scoped_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
         let row = &self.state.instance(id).row;
         if row.seen_present && row.physical_id.as_deref() == Some(physical_id) {
-            // The instance already owned this object. An update can change the scope without
-            // changing the object.
+            // No conflict: the instance already owned this object. Its id scope may have changed in
+            // an update, but the object is the same.
             return None;
         }
         if self.is_importing_by_id(id) {
-            // An import creates nothing, so rejecting it cannot leak an object. Search all
-            // accounts, because different credentials may reach the same object.
+            // Look for an owner in all accounts, because different credentials may reach the same
+            // object. This stricter check is safe: an import creates nothing, so rejecting it
+            // cannot leak an object.
             let scope = self.scope_of(id).in_any_account();
             return self.state.other_holders(id, physical_id, scope).next();
         }
@@ -90,9 +93,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instance that holds `physical_id` in the realm of `traits`, ignoring instances
-    /// whose ids have a scope. Only engines can compute scopes, so those instances are checked
-    /// later, when an engine reports.
+    /// Returns the instance that owns `physical_id` in `traits.realm` (the provider's target, such
+    /// as a region).
+    ///
+    /// Ignores instances whose ids are unique only within an `IdScope`. Only engines can compute
+    /// scopes, so conflicts with those instances are detected later, when an engine reports.
     pub(crate) fn holder_of_object(
         &self,
         type_name: &str,
@@ -109,7 +114,9 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Returns the other instances in the same realm whose objects have the same display id.
+    /// Returns the instances other than `id` whose display id (the physical id without its
+    /// disambiguating suffix) matches that of `physical_id`. Searches only the realm of `id`, such
+    /// as its region.
     fn others_with_display_id(
         &self,
         id: InstanceId,
@@ -126,8 +133,8 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Returns another instance that holds the object, matching by exact physical id and then by
-    /// display id.
+    /// Returns an instance other than `id` that owns the object. Tries the exact physical id first,
+    /// then the display id (the physical id without its disambiguating suffix).
     pub(crate) fn other_holder_of_object(
         &self,
         id: InstanceId,
@@ -137,11 +144,12 @@ impl ApplyContext<'_> {
         exact.or_else(|| self.others_with_display_id(id, physical_id).next())
     }
 
-    /// Returns another instance that already owns the object that an engine reported for `id`.
+    /// Checks whether the object that an engine reported for `id` already belongs to another
+    /// instance, and returns that instance.
     ///
-    /// If the object was looked up by id rather than created, another instance may own it under a
-    /// different suffix, so display ids are compared too. This happens for imports, and for lost
-    /// creates whose host can no longer report the result.
+    /// Two physical ids can name the same object and differ only in their disambiguating suffix.
+    /// Ids are therefore also compared without the suffix if the object was looked up rather than
+    /// created: after an import, or after a lost create whose host can no longer report the result.
     pub(crate) fn holder_of_reported(
         &self,
         id: InstanceId,
@@ -164,16 +172,17 @@ impl ApplyContext<'_> {
             });
         let display = display_id(self.type_name_of(id), physical_id);
         match import {
-            // The import specifies the suffix, so it identifies exactly one object.
+            // The imported id includes the suffix that tells apart objects with the same provider
+            // id, so only an exact match is a conflict.
             Some(object) if object.physical_id.contains(ID_SUFFIX_SEPARATOR) => {
                 self.other_holder(id, physical_id)
             }
             Some(object) if *object.physical_id == *display => {
                 self.other_holder_of_object(id, physical_id)
             }
-            // Some providers report a different id from the one used for the import. A matching
-            // display id is not enough here, because some providers give many objects the same id,
-            // so also compare the attributes.
+            // The provider reported a different id from the one that the import specified. Some
+            // providers give many objects the same display id, so an instance with that display id
+            // counts as the owner only if its attributes match too.
             Some(_) => self.other_holder(id, physical_id).or_else(|| {
                 let mut by_display_id = self.others_with_display_id(id, physical_id);
                 by_display_id.find(|holder| self.attributes_match(*holder, values))
@@ -183,8 +192,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether `values` are consistent with an instance's stored attributes. Null matches
-    /// any value, because imports leave many attributes null.
+    /// Returns whether each of `values` equals the instance's stored attribute of the same name, if
+    /// any. A null on either side counts as equal, because imports leave many attributes null.
     fn attributes_match(&self, id: InstanceId, values: &[Value]) -> bool {
         let null = value_digest(b"null");
         let outputs = &self.state.instance(id).row.outputs;

@@ -25,7 +25,8 @@ impl<T: Ord> DirtyIds<T> {
 /// Row writes and deletions.
 #[derive(Default)]
 pub(super) struct PendingRows {
-    /// Keys with their position in `values`. Values are large, so only the keys are sorted.
+    /// Each row key, with the index of its value in `values`. The values are stored separately
+    /// because they are large, and sorting would have to move them.
     keys: Vec<(RowKey, usize)>,
     values: Vec<Option<RowValue>>,
 }

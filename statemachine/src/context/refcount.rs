@@ -44,7 +44,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Moves an instance's references from `before` to `after`, skipping unchanged references.
+    /// Updates reference counts when the definitions that an instance uses change from `before` to
+    /// `after`. Positions with the same digest are skipped.
     pub(super) fn replace_definitions(
         &mut self,
         before: [Option<Digest>; 3],
@@ -76,7 +77,8 @@ impl ApplyContext<'_> {
         self.drop_blob(desired.fragment);
     }
 
-    /// Acquires a reference to `after` and releases the reference to `before`.
+    /// Increments the reference count of the blob `after`, and decrements that of the blob
+    /// `before`.
     pub(crate) fn replace_blob(&mut self, before: Option<Digest>, after: &Blob) {
         self.intern_blob(after);
         if let Some(before) = before {

@@ -245,9 +245,11 @@ fn insert_resource(
     Ok(())
 }
 
-/// Builds the dependency index and counts each resource's unsettled dependencies. Initially every
-/// dependency counts as unsettled, unless its unsettle notification has not reached the dependent
-/// yet.
+/// Builds the index of dependents and counts each resource's unsettled dependencies.
+///
+/// At this stage of loading, every dependency counts as unsettled, with one exception. If a
+/// dependency is still notifying its dependents that it became unsettled, those not yet notified
+/// count it as settled.
 fn link_resources(state: &mut State) -> Result<(), LoadError> {
     for (id, resource) in state.resources.iter_mut() {
         for required in &resource.row.requires {
@@ -421,7 +423,8 @@ fn insert_undo_item(
     match stack.history.get_mut(&revision) {
         Some(undo) => undo.items.insert(name, before),
         None => {
-            // The revision has expired, and this row is still waiting to be removed.
+            // This undo row belongs to an expired revision whose rows were not all deleted yet.
+            // Queue the stack so that the cleanup resumes.
             state.queues.insert(id);
             let forgotten = stack.expired_history.entry(revision);
             forgotten.or_default().insert(name, before)

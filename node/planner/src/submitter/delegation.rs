@@ -1,7 +1,8 @@
-//! Applies a configuration whose working directory is not on the leader's host.
+//! Applies a Terraform configuration whose working directory is not on the leader's host.
 //!
-//! A member on that host verifies the plan and returns the encoded change, which the leader commits.
-//! Both members support the cluster's feature level, so they agree on the encoding of commands.
+//! A member on the directory's host verifies the plan and returns the change as an encoded command,
+//! which the leader commits. The leader can decode the command because both members support the
+//! cluster's feature level.
 
 use std::sync::Arc;
 
@@ -24,7 +25,9 @@ use crate::{
 };
 
 impl Submitter {
-    /// Returns the host that must plan a submission, or `None` if this member plans the submission.
+    /// Returns the host to which planning must be delegated, because the working directory of the
+    /// Terraform configuration is on that host. Returns `None` if this member can plan the
+    /// submission.
     ///
     /// # Errors
     ///
@@ -63,7 +66,8 @@ impl Submitter {
         Ok(parts.map(|it| v1::PreviewItem { item: Some(it) }).collect())
     }
 
-    /// Commits the change that another member has verified. Must be called on the leader.
+    /// Commits a Terraform change that was planned on another member. `items` is the output of that
+    /// member's `verify_delegated`. Must be called on the leader.
     ///
     /// # Errors
     ///
@@ -84,7 +88,8 @@ impl Submitter {
             SubmitError::Internal("the planning member returned an invalid change".to_owned())
         })?;
         self.deduplicated(context.request, async {
-            // The state machine compares only revisions, which a recreated stack repeats.
+            // Check that the stack was not deleted and recreated since planning. The state machine
+            // compares only revision numbers, and a recreated stack can reach the same number.
             let current = self.replica.stack(&context.namespace, &context.name);
             if current.map(|it| it.id) != change.base.map(|(id, _)| id) {
                 return Err(SubmitError::stack_changed());
@@ -108,7 +113,8 @@ impl Submitter {
     }
 }
 
-/// Encodes the two flags, the stack's id or 0, and a command that contains the difference.
+/// Encodes a verified change for the leader. The layout is one byte each for `deletes_stack` and
+/// `is_destructive`, the big-endian stack id (0 for a new stack), and the encoded command.
 fn encode(context: &ChangeContext, change: ConfigurationChange) -> Vec<u8> {
     let difference = change.difference;
     let (id, command) = match change.base {

@@ -35,8 +35,9 @@ use crate::submit::{
 };
 
 impl Submitter {
-    /// Proposes an expansion if there are newly known values or accepted signals. Returns `false`
-    /// if the caller must try again later.
+    /// Recompiles the stack's template and proposes the result, if a value that the template needs
+    /// has become known or a scaling signal was accepted. Returns `false` if the caller must try
+    /// again later.
     pub async fn propose_expansion(&self, stack: StackId) -> Result<bool, SubmitError> {
         let names = self.replica.read(|state| {
             let row = state.stack(stack)?.row;
@@ -51,7 +52,8 @@ impl Submitter {
         if current.deleting {
             return Ok(true);
         }
-        // A new revision would end the pause or pre-empt the pending rollback.
+        // Postpone the expansion. The revision that it creates would resume a paused stack, or take
+        // the place of a rollback that is due.
         if current.has_pending_changes
             || current.paused
             || current.stop == Some(StopReason::RollbackDue)
@@ -92,8 +94,10 @@ impl Submitter {
     }
 }
 
-/// Returns the next difference to propose and the reason for it. Newly known values take priority
-/// over scaling signals, which are then left for a later revision.
+/// Returns the next automatic change to the stack and a description of its cause.
+///
+/// The causes are, in order of priority: a suspension in progress, newly known values that the
+/// template needs, and scaling signals. Lower priorities wait for a later revision.
 fn next_expansion(
     compiler: &Compiler,
     replica: &Replica,
@@ -138,7 +142,8 @@ fn next_expansion(
             known.push((name, found));
         }
     }
-    // Only an explicit request, such as a signal, may restart a stack that stopped after a failure.
+    // Ignore newly known values if the stack has stopped after a failure. A new revision would
+    // restart the stack, which only an explicit request, such as a signal, may do.
     if !known.is_empty() && current.stop.is_none() {
         let prepared = compile_with_known(compiler, replica, current, with_known, &known, header)?;
         let cause = "a value that says which resources there are".to_owned();
@@ -165,7 +170,8 @@ fn next_expansion(
     let cause = format!("scaling policy {}", accepted.policies.join(", "));
     let prepared = recompile(compiler, replica, current.clone(), accepted.scaled, header);
     match prepared.and_then(|prepared| check_unprotected(replica, current, prepared)) {
-        // Still record the signals as processed, because a retry would be rejected in the same way.
+        // The resize was rejected. Record the scaling signals as processed anyway, because a retry
+        // would be rejected in the same way.
         Err(
             error @ (SubmitError::Invalid(_) | SubmitError::Argument(_) | SubmitError::Policy(_)),
         ) => {
@@ -186,8 +192,9 @@ fn next_expansion(
     }
 }
 
-/// Returns the consent of an expansion with the `known` values. The expansion continues a user's
-/// submission only if every value follows from that submission.
+/// Decides whether recompiling the stack with the newly `known` values may destroy stateful
+/// objects. The new revision inherits the consent of a user's submission only if a submission, and
+/// not drift, caused every one of these values.
 fn expansion_consent(
     replica: &Replica,
     current: &CurrentStack,
@@ -207,7 +214,8 @@ fn expansion_consent(
     }
 }
 
-/// Returns the properties that the resource `name` has resolved, with the sensitive ones marked.
+/// Returns the property values that the internal resolver resource `name` has evaluated, with
+/// secret values marked as sensitive. Returns `None` if the values are not available yet.
 fn resolved_properties(
     evaluator: &dyn Evaluator,
     lookup: &StackValues<'_>,
@@ -223,15 +231,18 @@ fn resolved_properties(
     let definition = lookup.replica.definition(digest)?;
     let sensitive = match evaluator.evaluate_partial(&definition.body, lookup) {
         Ok(evaluated) if evaluated.unknown.is_empty() => evaluated.sensitive,
-        // An input has just changed, so the sensitivity of individual properties is unknown. Use
-        // the sensitivity of the whole attribute instead.
+        // The properties cannot be evaluated, because an input has just changed. Without knowing
+        // which properties are secret, treat all as secret if the attribute is marked sensitive.
+        // The empty JSON pointer selects the whole value.
         _ => Vec::from_iter(found.sensitive.then(String::new)),
     };
     Ok(Some(mark_sensitive_properties(found.value, &sensitive)))
 }
 
-/// Rejects a resize that would remove a protected resource. Otherwise the state machine would
-/// reject the proposal, and the signal would be retried forever and block all later signals.
+/// Rejects a group resize that would remove a protected resource.
+///
+/// Failing here lets the caller mark the scaling signal as processed. If the state machine rejected
+/// the resize instead, the signal would be retried forever and block all later signals.
 fn check_unprotected(
     replica: &Replica,
     current: &CurrentStack,
@@ -258,8 +269,9 @@ fn first_problem(error: &SubmitError) -> String {
     first.map_or_else(|| error.to_string(), |problem| problem.message.clone())
 }
 
-/// Recompiles the stack with the newly known values. If the values are invalid, records the error
-/// on the resources that depend on them instead.
+/// Recompiles the stack now that `known` is available: values that determine the contents of groups
+/// or nested templates. If the result is invalid, returns a change that records the error on the
+/// resources that depend on these values.
 fn compile_with_known(
     compiler: &Compiler,
     replica: &Replica,
@@ -288,7 +300,8 @@ fn compile_with_known(
     recompile(compiler, replica, current.clone(), before, header)
 }
 
-/// Recompiles the current declaration, using `before` as the previous revision's parameter values.
+/// Compiles the stack's stored template again, as an empty patch. `before` takes the place of the
+/// stack's stored parameter values.
 pub(super) fn recompile(
     compiler: &Compiler,
     replica: &Replica,

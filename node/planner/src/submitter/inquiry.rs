@@ -16,13 +16,15 @@ use anneal_statemachine::{
 use super::{SubmitOutcome, Submitter};
 use crate::submit::error::SubmitError;
 
-/// The base revision that marks a submission as an inquiry.
+/// An impossible base revision. A submission with this base changes nothing, and only inquires
+/// about the outcome of an earlier request with the same id.
 pub(super) const INQUIRY_BASE: Revision = Revision(u64::MAX);
-/// Number of bytes at the end of a stage id that identify its request. These bytes of a UUIDv7 are
-/// purely random.
+/// The number of trailing bytes of a staged change's id that are overwritten with a hash of the
+/// request id. In a UUIDv7 these bytes are random, so the timestamp is unaffected.
 const TAG_BYTES: usize = 4;
 
-/// Returns a new id for the staged parts of a change, tagged with the request that it belongs to.
+/// Returns a new id for a staged change, which is written as several log entries. The id ends with
+/// a hash of `request`, so that the staged change can be traced to its request.
 pub(super) fn stage_id(request: RequestId) -> RequestId {
     let mut id = *uuid::Uuid::now_v7().as_bytes();
     let start = id.len() - TAG_BYTES;
@@ -36,7 +38,9 @@ fn tag(request: RequestId) -> [u8; TAG_BYTES] {
 }
 
 impl Submitter {
-    /// Responds to an inquiry. Returns `None` if the log has no trace of the request.
+    /// Reports the outcome of an earlier `request`: its stored response if it was committed, or
+    /// `StageIncomplete` if only parts of its change are in the log. Returns `None` if the log has
+    /// no trace of the request.
     pub(super) fn inquire(&self, request: RequestId) -> Option<Result<SubmitOutcome, SubmitError>> {
         let tag = tag(request);
         let staged = self.replica.read(|state| {

@@ -20,7 +20,8 @@ pub(super) enum Lane {
     Cluster,
     /// Requests for the stacks of one namespace.
     Namespace(String),
-    /// The proposals of a namespace that has size limits, which run one at a time.
+    /// The queue for proposing changes in the named namespace, if the namespace has size limits.
+    /// Only one proposal runs at a time.
     Proposals(String),
 }
 
@@ -32,7 +33,8 @@ pub(super) struct Lanes {
     total: Arc<Semaphore>,
 }
 
-/// A permit to run one job. Dropping it frees the slot.
+/// Permission to run one job within the concurrency limits. Dropping the `Turn` lets a waiting job
+/// start.
 pub(super) struct Turn {
     _lane: OwnedSemaphorePermit,
     _total: Option<OwnedSemaphorePermit>,

@@ -55,8 +55,8 @@ const MAX_ATTEMPTS: u32 = 10;
 /// retry.
 const PENDING_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Estimated memory that each member needs per resource, in bytes. The leader checks this up front,
-/// because followers have similar memory and cannot reject a committed entry.
+/// Estimated bytes of memory per resource on each member. Followers cannot reject a committed entry
+/// that is too large, so the leader first checks against its own, similar memory.
 const STATE_BYTES_PER_RESOURCE: usize = 1024;
 
 /// A leader acknowledged by a quorum within this period is very likely still the leader.
@@ -79,7 +79,7 @@ pub struct SubmitOutcome {
     pub revision: Revision,
     /// Whether a revision was created or a flag changed.
     pub changed: bool,
-    /// Log index of the change, or the current applied index if the response is replayed.
+    /// Log index of the change. For a repeated request, the replica's current applied index.
     pub index: u64,
     /// Non-fatal problems found in the submission.
     pub warnings: Vec<v1::Problem>,
@@ -111,7 +111,7 @@ pub struct Submitter {
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
     module_cache: Arc<ModuleCache>,
-    /// If set, a configuration that destroys or forgets an object is rejected with this message.
+    /// If set, the error for any Terraform change that deletes or stops managing an object.
     pub destruction_refusal: Option<String>,
 }
 
@@ -136,15 +136,15 @@ impl Submitter {
         Self { memory, ..self }
     }
 
-    /// Lets plans use the leader's drift detection. Without a monitor, a plan reads every object
-    /// that is not bound to a host.
+    /// Lets plans reuse the results of the leader's background drift checks. Without a `monitor`,
+    /// each plan must itself read every object that is not bound to a host.
     #[must_use]
     pub fn with_monitor(self, monitor: Arc<dyn DriftMonitor>) -> Self {
         let monitor = Some(monitor);
         Self { monitor, ..self }
     }
 
-    /// Accepts Terraform configurations, which also requires [`Self::with_monitor`].
+    /// Enables Terraform configurations. The caller must also call [`Self::with_monitor`].
     #[must_use]
     pub fn with_configurations(self, planner: Arc<dyn ConfigurationPlanner>) -> Self {
         let configurations = Some(planner);
@@ -194,7 +194,7 @@ impl Submitter {
         self.deduplicated(context.request, attempts).await
     }
 
-    /// Repeats a submission until it is committed, or is rejected on the basis of current state.
+    /// Tries to commit a submission. Retries if the stack changed or the replica was stale.
     async fn attempt_until_current(
         &self,
         context: &ChangeContext,
@@ -246,7 +246,7 @@ impl Submitter {
                 let to = rollback_target(&self.replica, current, header.to_revision.map(Revision))?;
                 let (base, failed) = (current.revision, None);
                 match to == base && effects.is_some() && !current.deleting {
-                    // The state machine ignores such a rollback, including its consent.
+                    // A no-op rollback would drop the plan's consent, so propose an update.
                     true => ChangeKind::Update(base),
                     false => ChangeKind::Rollback { base, to, failed },
                 }
@@ -277,8 +277,8 @@ impl Submitter {
         Ok(outcome)
     }
 
-    /// Rejects `external_id` if the feature level is so low that older engines may be running. They
-    /// would delete the referenced object.
+    /// Rejects `external_id` below the level of `Feature::ExternalReferences`. An engine on an
+    /// older release would treat the referenced object as managed, and delete it.
     fn check_level(&self, difference: &Difference) -> Result<(), SubmitError> {
         let level = self.replica.read(|state| state.feature_level());
         let mut definitions = difference.set.iter().filter(|set| {
@@ -298,8 +298,8 @@ impl Submitter {
         }
     }
 
-    /// Rejects imports if the feature level is so low that older members may be running. They
-    /// cannot decode imports.
+    /// Rejects imports if the cluster's feature level is below `Feature::Imports`. Such a cluster
+    /// may still have members on an older release, which cannot decode imports.
     pub fn check_imports(&self, imports: &[Import]) -> Result<(), SubmitError> {
         let level = self.replica.read(|state| state.feature_level());
         if imports.is_empty() || level >= Feature::Imports.since() {
@@ -528,8 +528,8 @@ impl Submitter {
         })
     }
 
-    /// Waits until the stack's pending change is fully applied. Required before reading the
-    /// resources' current state.
+    /// Waits until the stack has no partly applied change (a large change takes several log
+    /// entries). Call this before reading the resources' current state.
     pub(crate) async fn wait_for_pending_change(
         &self,
         namespace: &str,

@@ -22,8 +22,8 @@ impl Submitter {
         let header = &received.header;
         let is_planned = received.is_planned();
         if is_planned || is_revert(header) {
-            // Wait for the pending change, as a preview does, so that both compute the same plan
-            // id.
+            // An earlier large change may still be partly applied. The preview waits for such a
+            // change too, and both must see the same state to compute the same plan id.
             self.wait_for_pending_change(&namespace, &name).await?;
         }
         let (submission, monitor) = (Arc::clone(&received), self.monitor.clone());

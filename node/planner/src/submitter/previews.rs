@@ -60,7 +60,8 @@ pub async fn preview(
     summary.may_replace = count(|it| it.may_be_replaced);
     summary.may_delete = count(|it| it.may_be_deleted);
     summary.drifted = count(|it| it.drifted);
-    // A nested stack is listed as updated whether or not its resources change.
+    // Count the resources that really change. The entry for a nested stack is listed as updated
+    // even if nothing inside changes, so ignore its action.
     let acts = count(|it| (it.action != "unchanged" && !it.nests) || it.delete_replaced > 0);
     summary.has_changes |= acts > 0 || !summary.unknown_groups.is_empty();
     let warnings = submitter.check_constraints(checks, &received).await?;
@@ -71,8 +72,9 @@ pub async fn preview(
     Ok(items.map(item).collect())
 }
 
-/// Searches for leftover objects of the resources that `stack` already declares. The objects are
-/// adopted when the cluster resumes.
+/// After a cluster recovery, searches for objects that the old cluster created for the resources of
+/// `stack` but that the recovered state does not record. These objects are adopted when the cluster
+/// resumes.
 pub async fn find_leftovers(
     submitter: &Submitter,
     stack: StackId,

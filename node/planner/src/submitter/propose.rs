@@ -21,7 +21,8 @@ use crate::submit::{
 /// while an earlier part is applied.
 const MAX_PARTS_IN_FLIGHT: usize = 4;
 
-/// A [`Change`] without its difference, which may have to be split first.
+/// The kind of [`Change`] to propose. The `Difference` is passed separately, because a large
+/// difference must first be split over several log entries.
 pub(super) enum ChangeKind {
     /// Creates a new stack.
     Create,
@@ -94,7 +95,8 @@ impl Submitter {
         Ok(outcome)
     }
 
-    /// Stages `parts` in a pipeline, and returns their number.
+    /// Proposes each part of a large change as a log entry, with up to `MAX_PARTS_IN_FLIGHT`
+    /// proposals outstanding. Returns the number of parts.
     async fn stage_parts(
         &self,
         parts: impl Iterator<Item = StagePart>,
@@ -139,8 +141,8 @@ impl Submitter {
     }
 }
 
-/// Splits a difference if necessary. A large difference is measured on a blocking thread, so that
-/// other tasks are not delayed.
+/// Splits `difference` into parts if it does not fit into one log entry. For a large difference,
+/// this work runs on a blocking thread, so that async tasks are not delayed.
 async fn split_difference(difference: Difference) -> Result<SplitDifference, SubmitError> {
     if !stage::is_large(&difference) {
         return Ok(stage::split(difference)?);

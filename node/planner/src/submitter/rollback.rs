@@ -67,7 +67,8 @@ impl Submitter {
         to: Option<Revision>,
         action: Option<StackAction>,
     ) -> Result<SubmitOutcome, SubmitError> {
-        // An earlier revision knows nothing of later imports, `removed` blocks or `prevent_destroy`.
+        // Reject the rollback of a stack that a Terraform configuration manages. Restoring an
+        // earlier revision would disregard later imports, `removed` blocks and `prevent_destroy`.
         let stack = (&*context.namespace, &*context.name);
         require_template(&self.replica, stack, "roll back")?;
         for _ in 0..MAX_ATTEMPTS {
@@ -118,14 +119,17 @@ impl Submitter {
                 ..
             }
         );
-        // True if the cluster itself created every revision since the target.
+        // A rollback after a failure counts as automatic if it undoes no user submission, that is,
+        // if the cluster itself created every revision after `to`.
         let is_automatic =
             has_failed && rollback_target(&self.replica, &current, Some(to))? == current.revision;
         let job = move |compiler: &Compiler, replica: &Replica| {
             let mut difference = compiler.revert_to(replica, &current, to, has_failed)?;
             difference.action = action;
             difference.automatic = is_automatic;
-            // The state machine rejects a manual rollback to revision 0 like a deletion.
+            // Check the resources that a manual rollback removes. A rollback to revision 0 is
+            // skipped here, because the state machine subjects it to the same checks as deleting
+            // the stack.
             if !has_failed && to != Revision(0) {
                 check_removals(replica, &current, &difference)?;
             }

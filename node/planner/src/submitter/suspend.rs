@@ -54,7 +54,8 @@ impl Submitter {
                     suspension_difference(&compiler.registry, replica, &current, suspended)
                 })
                 .await?;
-            // Suspending or resuming a server is never meant to replace it.
+            // Withhold consent to destroy objects, because suspending or resuming a server should
+            // never replace the server.
             let difference = Difference {
                 consent: Consent::Withheld,
                 ..difference

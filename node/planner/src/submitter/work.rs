@@ -13,7 +13,8 @@ use crate::submit::{
 };
 
 impl Submitter {
-    /// Runs a job that the cluster initiates, such as an automatic rollback, with a fresh budget.
+    /// Runs a blocking job that no user requested, such as compiling an automatic rollback. The job
+    /// waits in the cluster's own queue and does not share its budget with other jobs.
     pub(crate) async fn run_job<T: Send + 'static>(
         &self,
         namespace: &str,
@@ -23,7 +24,8 @@ impl Submitter {
             .await
     }
 
-    /// Runs a job for a request in `namespace`, with a fresh budget.
+    /// Runs a blocking job for a user's request. The job waits in the queue of `namespace` and does
+    /// not share its budget with other jobs.
     pub async fn run_job_in_namespace<T: Send + 'static>(
         &self,
         namespace: &str,
@@ -35,7 +37,8 @@ impl Submitter {
         self.run(lane, namespace, claim, job).await
     }
 
-    /// Runs a job for a submission. All jobs of one submission share its budget and its memory.
+    /// Runs a blocking job for a submission, in the queue of its namespace. All jobs of the
+    /// submission count against the same budget and memory reservation.
     pub(crate) async fn run_submission_job<T: Send + 'static>(
         &self,
         received: &ReceivedSubmission,
@@ -66,12 +69,14 @@ impl Submitter {
         let budget = claim.budget(&compiler.limits);
         let mut cancel = CancelOnDrop(Some(budget.clone()));
         let task = tokio::task::spawn_blocking(move || {
-            // Hold the slot and the memory until the job actually ends, even if it is cancelled.
+            // Move the queue permit into the blocking task, along with the memory reservation. Both
+            // are then held until the job really ends, even if the caller has cancelled the job.
             let _turn = turn;
             let result = within_budget(&budget, || sandbox.sync_scope(|| job(&compiler, &replica)));
             compiler.check_requested_plugins()?;
-            // Prefer the memory claim's error, which says whether to retry. The compiler's error
-            // only says where memory ran out.
+            // If the job ran out of memory, both `claim` and `result` have an error. Return that of
+            // `claim`, which tells the client whether to retry. The compiler's error only says
+            // where memory ran out.
             claim.check().and(result)
         });
         let task = task.await;

@@ -1,7 +1,9 @@
-//! Records the address at which an object was applied.
+//! Records the provider address with which an object was created or updated.
 //!
-//! The source of an address can change in place, and an id can name an unrelated object at the new
-//! address. Calls for an existing object therefore use the recorded address, or are not made.
+//! A provider configuration can compute its address from another resource, so the address can
+//! change while the object stays where it is. At the new address, the same id may name an unrelated
+//! object. A call for an existing object therefore uses the recorded address, or fails before
+//! reaching the provider.
 
 use std::collections::BTreeMap;
 
@@ -17,17 +19,19 @@ use super::ConfigError;
 use crate::secrets::contains_secret;
 use crate::values::reported_value;
 
-/// The location keys that expressions set, by JSON pointer. Each entry is `{"value": ...}`, or
-/// `{"digest": ...}` for a secret. This format is stored.
+/// The provider settings that determined where an object was applied, such as an address. Covers
+/// only settings computed by expressions, keyed by JSON pointer. Each entry is `{"value": ...}`, or
+/// `{"digest": ...}` for a secret. This format is persisted.
 #[derive(Clone, Debug, Default)]
 pub struct AppliedLocation(BTreeMap<String, Json>);
 
 impl AppliedLocation {
-    /// Reads the record of an instance, which is empty if no expression has set its location.
+    /// Loads the location that was recorded for the object of `instance`. The result is empty if
+    /// the provider's location was not computed by an expression.
     ///
     /// # Errors
     ///
-    /// Returns an error if the record cannot be read.
+    /// Returns an error if the stored location cannot be read.
     pub fn load(replica: &Replica, instance: InstanceId) -> Result<Self, ConfigError> {
         let name = Text::from(Rows::LOCATION_ATTRIBUTE);
         let row = replica.rows().newest().attribute(instance, Some(&name));
@@ -42,14 +46,16 @@ impl AppliedLocation {
         }
     }
 
-    /// Returns the reserved attribute that stores the record, unless the record is empty.
+    /// Encodes this location as a reserved attribute, to be stored with the object's other
+    /// attributes. Returns `None` if no setting was recorded.
     pub fn into_attribute(self) -> Option<Value> {
         let name = Some(Rows::LOCATION_ATTRIBUTE);
         (!self.0.is_empty()).then(|| reported_value(name, &json!(self.0), false))
     }
 
-    /// Adds the location keys of `computed`, which holds the values of expressions. A value that
-    /// satisfies `is_secret` is recorded as a digest.
+    /// Records the settings in `computed` that determine where an object lives (see
+    /// `LOCATION_POINTERS`). `computed` holds the evaluated expressions of a provider
+    /// configuration. If `is_secret` accepts a value, only its digest is recorded.
     pub(super) fn record(&mut self, computed: &Json, is_secret: impl Fn(&Json) -> bool) {
         for pointer in LOCATION_POINTERS {
             let entry = match computed.pointer(pointer) {
@@ -61,14 +67,16 @@ impl AppliedLocation {
         }
     }
 
-    /// Returns the record for the values of a configuration's public expressions.
+    /// Extracts the location settings from `computed`, the evaluated non-secret expressions of a
+    /// provider configuration. A value that contains one of `secrets` is stored as a digest.
     pub(super) fn of_public(computed: &Json, secrets: &[String]) -> Self {
         let mut location = Self::default();
         location.record(computed, |value| contains_secret(value, secrets));
         location
     }
 
-    /// Replaces the location keys of `computed` with their recorded values.
+    /// Overwrites the location settings in `computed` with the values recorded for the object.
+    /// Secret settings are left unchanged, because only their digests are recorded.
     pub(super) fn restore(&self, computed: &mut Json) {
         for (pointer, entry) in &self.0 {
             if let Some((current, applied)) = computed.pointer_mut(pointer).zip(entry.get("value"))
@@ -78,7 +86,8 @@ impl AppliedLocation {
         }
     }
 
-    /// Fails unless the complete configuration `config` selects the recorded location.
+    /// Checks that the fully resolved provider configuration `config` still points to the location
+    /// that was recorded for the object. Fails if any recorded setting differs.
     pub(super) fn verify(&self, config: &Json) -> Result<(), Failure> {
         for (pointer, entry) in &self.0 {
             let applied = entry.get("value").map(digest);
@@ -95,7 +104,8 @@ impl AppliedLocation {
     }
 }
 
-/// Returns a form of `value` that is equal for different spellings of a location.
+/// Normalizes a location, such as a URL, for comparison. Strings are lowercased and lose their
+/// trailing slashes.
 pub(super) fn normalized(value: &Json) -> String {
     match value {
         Json::String(text) => text.trim_end_matches('/').to_ascii_lowercase(),

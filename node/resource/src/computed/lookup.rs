@@ -13,19 +13,25 @@ use anneal_statemachine::row::ObservedState;
 use super::{ConfigError, ConfigSources, NewValues};
 use crate::values::ChunkValues;
 
-/// Values by resource and attribute. The attribute is `None` for the reference id.
+/// The values that a provider configuration reads, keyed by resource name and attribute name. The
+/// attribute is `None` for the value that `get_resource` returns.
 pub(super) type SourceValues = BTreeMap<(String, Option<String>), KnownValue>;
 
 pub(super) struct SourceLookup<'a> {
     sources: &'a ConfigSources<'a>,
-    /// The instances whose dependencies take precedence over the current instances, in order.
+    /// Determines which instance a resource name refers to. The first of these instances that
+    /// depends on the resource supplies its own dependency. Otherwise, the resource's current
+    /// instance is used.
     dependents: &'a [InstanceId],
-    /// Whether the caller reads the data sources again, so that their planned results do not matter.
+    /// Set if the caller will read the data sources again itself. A data source whose planned
+    /// result is unknown then resolves to its stored result.
     rereads: bool,
     values: RefCell<SourceValues>,
-    /// The data sources whose stored results were read.
+    /// The data sources whose stored results this lookup has read, as a map from resource name to
+    /// instance.
     data_sources: RefCell<BTreeMap<String, InstanceId>>,
-    /// The first resource that had no value.
+    /// The name of the first referenced resource whose value was not known. `check_known` reports
+    /// this name.
     unknown: RefCell<Option<String>>,
 }
 
@@ -41,8 +47,9 @@ impl<'a> SourceLookup<'a> {
         }
     }
 
-    /// Returns a lookup for secret expressions. A data source whose new result is unknown resolves
-    /// to its stored result, which the caller must renew.
+    /// Adapts this lookup to expressions that compute secrets. If a data source's new result is not
+    /// known yet, the lookup returns the stored result. The caller must then read the data source
+    /// again.
     pub(super) fn for_secrets(self) -> Self {
         Self {
             rereads: true,
@@ -101,8 +108,8 @@ impl<'a> SourceLookup<'a> {
         })
     }
 
-    /// Returns the instance that `name` refers to and whether it is a data source, unless the
-    /// instance has no object.
+    /// Returns the instance that the resource name `name` refers to, and `true` if the resource is
+    /// a data source. Returns `None` if there is no such instance or its object does not exist.
     fn existing_instance(&self, state: &StateMachine, name: &str) -> Option<(InstanceId, bool)> {
         let current = || {
             let resource = state.resource(state.resource_named(self.sources.stack, name)?)?;
@@ -124,7 +131,8 @@ impl<'a> SourceLookup<'a> {
     }
 }
 
-/// Returns the dependency of `dependent` whose resource was called `name` before a rename.
+/// Searches the dependencies of `dependent` for a renamed resource whose previous name was `name`,
+/// and returns its instance.
 fn renamed_dependency(
     state: &StateMachine,
     dependent: InstanceId,

@@ -1,4 +1,6 @@
-//! Reads the data sources behind a provider's secrets again, and completes the configuration.
+//! Completes a provider configuration by computing its secrets. A secret such as an access token
+//! may come from a data source whose stored result has expired, so those data sources are read
+//! again.
 
 use std::pin::Pin;
 use std::sync::Arc;
@@ -20,20 +22,25 @@ use crate::secrets::{masked, texts_of};
 use crate::tokens::TokenCache;
 use crate::values::canonical;
 
-/// A provider configuration that lacks only the values of its secret expressions.
+/// A provider configuration whose non-secret settings are evaluated. `resolve` computes the
+/// remaining secrets, such as access tokens.
 pub struct PreparedConfig {
     pub(super) stack: StackId,
     pub(super) config: Json,
     pub(super) secrets: Vec<String>,
-    /// The location that the public expressions select.
+    /// The location settings, such as the provider's address, that were computed from non-secret
+    /// expressions.
     pub(super) location: AppliedLocation,
-    /// The location of the existing object, which the complete configuration must select.
+    /// The location recorded for the existing object. `resolve` fails if the configuration points
+    /// to a different location.
     pub(super) required_location: AppliedLocation,
-    /// The encoded secret expressions.
+    /// The encoded expressions that compute the configuration's secret settings, if any. `resolve`
+    /// evaluates them.
     pub(super) expression: Option<Vec<u8>>,
     /// The values that `expression` reads.
     pub(super) values: SourceValues,
-    /// The data sources whose entries in `values` may have expired.
+    /// The data sources to read again, because their stored results in `values`, such as access
+    /// tokens, may have expired.
     pub(super) reads: Vec<DataSourceRead>,
 }
 
@@ -48,18 +55,20 @@ pub(super) struct DataSourceRead {
 type Resolving<'a> = Pin<Box<dyn Future<Output = Result<ResolvedConfig, Failure>> + Send + 'a>>;
 
 impl PreparedConfig {
-    /// Makes [`Self::resolve`] fail unless the configuration selects `location`.
+    /// Requires the provider configuration to point to `location`. [`Self::resolve`] fails if the
+    /// evaluated configuration points elsewhere.
     #[must_use]
     pub fn requiring(mut self, location: AppliedLocation) -> Self {
         self.required_location = location;
         self
     }
 
-    /// Returns the complete configuration. `ctx` is the context of the call that needs the
-    /// configuration, and lends its deadline to the reads.
+    /// Evaluates the secret expressions and returns the complete provider configuration. Data
+    /// sources are read within the deadline of `ctx`, the provider call that needs the
+    /// configuration.
     ///
-    /// Fails without side effects if a data source cannot be read, or if the configuration does not
-    /// select the address of the existing object.
+    /// Fails without side effects if a data source cannot be read, or if the configuration no
+    /// longer points to the address of the existing object.
     pub fn resolve<'a>(
         self,
         env: (&'a dyn Evaluator, &'a Registry),

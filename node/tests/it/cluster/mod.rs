@@ -85,7 +85,8 @@ pub(crate) async fn until_leading(replica: &Replica) {
         .expect("Raft should be running");
 }
 
-/// First fake member id. Fake members do not run, and appear only in engine commands.
+/// The first id used for fake members. A fake member has no process: its id only appears in
+/// commands such as `RegisterEngine`.
 pub(crate) const FIRST_FAKE_MEMBER: u64 = 1000;
 
 /// Length of a fake engine's host name. Long enough that a thousand commands fill a small disk.

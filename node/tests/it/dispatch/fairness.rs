@@ -39,7 +39,8 @@ const CALL: &str = "Call";
 const INLINE: &str = "Inline";
 const LIMITED: &str = "Limited";
 
-/// Types that are checked for fairness, because only engine capacity can delay them.
+/// The resource types whose waiting times are checked for fairness. These types have no limits of
+/// their own, so their work waits only for engine capacity.
 const FAIR_TYPES: [&str; 2] = [CALL, INLINE];
 
 fn kinds() -> Vec<Kind> {
@@ -69,8 +70,8 @@ struct FairnessSimulation {
     /// Completion time of each running action.
     ends: BTreeMap<(InstanceId, Token), u64>,
     engines: Vec<(u64, u32)>,
-    /// For each stack and type, the number of consecutive decisions that skipped the stack's ready
-    /// work in favour of other stacks.
+    /// For each stack and resource type, how many times in a row the dispatcher chose other stacks
+    /// although this stack had work ready.
     waits: BTreeMap<(StackId, &'static str), u64>,
     /// For each stack, the time until which its rejected or declined work may still be in cooldown.
     cooldowns: BTreeMap<StackId, u64>,
@@ -197,8 +198,8 @@ impl FairnessSimulation {
         ready.filter(wants).collect()
     }
 
-    /// Returns the stacks that receive work of `type_name` in a batch. Later items of a chunk are
-    /// not ready yet and do not count.
+    /// Returns the stacks whose ready work of `type_name` is assigned by `items`. An item that
+    /// waits for an earlier item of its chunk is not ready work and is skipped.
     fn stacks_assigned(&self, items: &[AssignItem], type_name: &str) -> BTreeSet<StackId> {
         let views = items
             .iter()
@@ -267,7 +268,8 @@ impl FairnessSimulation {
             self.apply(CommandKind::Assign { items });
         }
         self.dispatcher.elected(&self.machine);
-        // The new leader does not know the previous round-robin position.
+        // Reset the fairness counters, because a new leader does not know which stack was next in
+        // the round-robin order.
         self.waits.clear();
     }
 

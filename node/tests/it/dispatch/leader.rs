@@ -19,7 +19,7 @@ use anneal_simulation::dispatcher::SimDispatcher;
 use anneal_simulation::invariants::{Violation, violated};
 use anneal_simulation::rng::SimRng;
 
-/// Delay before the next decision if the previous decision did not scan all ready work.
+/// How soon the dispatcher runs again if its last run did not get through all ready work.
 const RESCAN_DELAY_MS: u64 = 50;
 
 /// The real dispatcher logic, driven by the simulated clock.

@@ -20,7 +20,7 @@ use leader::RealDispatcher;
 /// Default number of histories, which takes a few seconds.
 const DEFAULT_SEEDS: u64 = 300;
 
-/// Situations that must occur at least once in `DEFAULT_SEEDS` histories.
+/// Situations that must each occur in at least one of the `DEFAULT_SEEDS` simulated runs.
 const REQUIRED_COVERAGE: &[&str] = &[
     "a decision is overtaken",
     "another leader takes over",

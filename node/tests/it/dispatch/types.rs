@@ -10,7 +10,8 @@ use anneal_provider::{
 };
 use async_trait::async_trait;
 
-/// Call timeout. Kept short so that a history does not end with a long wait for late effects.
+/// The timeout of a provider call. An interrupted call may take effect until its timeout, so a long
+/// timeout would make each simulated run end with a long wait.
 const CALL_TIME: Duration = Duration::from_secs(2);
 
 struct Declared(Vec<TypeSchema>);

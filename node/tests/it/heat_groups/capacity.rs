@@ -2,7 +2,8 @@
 
 use super::*;
 
-/// No resource refers to the group, so no dependent delays the deletion of a member.
+/// A template with a scaling group. No other resource refers to the group, so deleting a member
+/// never has to wait for a dependent.
 const GROUP: &str = "
 parameters:
   size: { type: number, default: 3 }
@@ -47,7 +48,8 @@ async fn rolling_update_adds_a_member_first_and_deletes_the_oldest_last() {
     let change = json!({ "parameters": { "flavor": "large" } });
     heat.send(&format!("PATCH {}", heat.root), change).await;
 
-    // The first batch consists of members 3 and 1, so member 2 waits for member 3.
+    // The first batch of the rolling update is members 3 and 1. Member 2 therefore reaches its hook
+    // only after the hook of member 3 is cleared.
     for (member, hook) in [("3", "pre-create"), ("2", "pre-update")] {
         let name = format!("g/{member}");
         eventually_async(hook, async || heat.native(&name).await.hook == hook).await;
@@ -61,7 +63,8 @@ async fn rolling_update_adds_a_member_first_and_deletes_the_oldest_last() {
     heat.until("UPDATE_COMPLETE").await;
     assert_eq!(heat.list(&group, "resource_name").await, ["1", "2", "3"]);
 
-    // Only a changed definition exchanges members.
+    // This update leaves the members' definition unchanged, so the group must keep the same
+    // members.
     let no_hooks = json!({ "template": template(GROUP), "parameters": { "flavor": "large" } });
     heat.send(&format!("PUT {}", heat.root), no_hooks).await;
     heat.until("UPDATE_COMPLETE").await;

@@ -32,7 +32,8 @@ fn body(servers: &str) -> Value {
     json!({ "template": template(&GROUP.replace("SERVERS", servers)) })
 }
 
-/// Waits until exactly the `members` of the group are waiting for their agents.
+/// Waits until the deployments in `members`, and no others, await a signal from the agent on their
+/// server.
 async fn until_waiting(heat: &Heat, members: &[&str]) {
     eventually_async("the deployments are published", async || {
         let mut waiting = Vec::new();
@@ -51,7 +52,8 @@ async fn until_waiting(heat: &Heat, members: &[&str]) {
     .await;
 }
 
-/// Waits until exactly the `members` of the group are waiting for their agents, then signals them.
+/// Waits until exactly the deployments in `members` await a signal. Then sends each a success
+/// signal, as the agent on its server would.
 async fn complete(heat: &Heat, members: &[&str]) {
     until_waiting(heat, members).await;
     let group = heat.nested(&heat.root, "deploy").await;
@@ -119,7 +121,8 @@ async fn deployment_reports_the_action_that_waits_for_its_signal() {
 async fn waiting_deployment_fails_when_its_stack_times_out() {
     let heat = Heat::create(body("{ a: id-a }")).await;
     until_waiting(&heat, &["a"]).await;
-    // The Heat API cannot set a timeout of less than a minute.
+    // Submit through the native API to get a 1 ms timeout. The Heat API's shortest timeout is a
+    // minute.
     let source = template(
         &GROUP
             .replace("SERVERS", "{ a: id-a }")

@@ -1,8 +1,10 @@
-//! Tests that the interface which creates a group decides its form, and that the form then stays.
+//! Tests that a group's members are named and structured according to the API that created the
+//! group (Heat or gRPC), and that later updates keep this form.
 
 use super::*;
 
-/// Has a group of each kind, and a deployment group that only an automatic expansion creates.
+/// A template with a group of each kind. One more deployment group appears only later, when the
+/// cluster recompiles the template with newly known values.
 const GROUPS: &str = "
 parameters: { size: { type: number, default: SIZE } }
 resources:
@@ -35,7 +37,8 @@ async fn submit_with_grpc(world: &TestServer, size: u32) {
     world.wait_converged("s", &reply).await;
 }
 
-/// Checks the form of every group, given the size of the scaling groups.
+/// Asserts that the groups have Heat-style members if `is_heat_form` is set, and numbered members
+/// and single deployments otherwise. `size` is the expected size of the scaling group `a`.
 async fn assert_form(heat: &Heat, size: usize, is_heat_form: bool) {
     let a = heat.nested(&heat.root, "a").await;
     let names = heat.list(&a, "resource_name").await;
@@ -48,7 +51,8 @@ async fn assert_form(heat: &Heat, size: usize, is_heat_form: bool) {
         shown.await.is_ok()
     };
     for group in ["deploy", "late/0"] {
-        // An expanded group has no resource of its own unless another resource refers to it.
+        // In the Heat form, a group expands to its members, and exists as a resource only if
+        // another resource refers to the group. Require the group resource only in the other form.
         assert!(is_heat_form || exists(group).await, "{group}");
         let member = format!("{group}/web");
         assert_eq!(exists(&member).await, is_heat_form, "{member}");

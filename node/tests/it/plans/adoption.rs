@@ -1,4 +1,5 @@
-//! Tests that an automatic rollback never deletes an object that a property adopted.
+//! Tests resources that adopt an existing object through a property, such as a file with
+//! `overwrite: true`. An automatic rollback must never delete such an object.
 
 use std::{fs, path::PathBuf};
 
@@ -55,7 +56,8 @@ async fn failed_change_that_adopts_halts_even_if_resubmitted() {
     let plan = fixture.assert_halts(with_rollback(&resources)).await;
     assert!(plan.resources["home"].because.contains("may adopt"));
 
-    // This change does not touch `home`, but its rollback would still remove the resource.
+    // This second change does not touch `home`. The stack must halt again, because no revision has
+    // settled yet, so a rollback would still remove `home`.
     resources["bad"]["properties"]["size"] = json!(2);
     fixture.assert_halts(with_rollback(&resources)).await;
     assert!(path.join("data").exists());

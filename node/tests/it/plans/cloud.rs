@@ -14,7 +14,8 @@ use anneal_provider::{
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
-/// A `zone` that makes a create fail, and a `size` that makes an update fail after its effect.
+/// A property value that injects a failure. As `zone`, the value makes a create fail. As `size`, it
+/// makes an update change the object and then fail.
 pub(super) const IMPOSSIBLE: &str = "impossible";
 const PROPERTIES: [&str; 4] = ["zone", "size", "image", "is_strict"];
 

@@ -63,7 +63,8 @@ async fn plan_releases_the_brake_on_objects_that_vanished_together() {
     let fixture = Fixture::with(&resources).await;
     for is_logged in [true, false] {
         fixture.cloud.state().objects.clear();
-        // A check recreates the objects that it reports before the brake engages.
+        // When many objects vanish at once, recreating them needs approval. A drift check may
+        // recreate some objects before that threshold is reached, so fewer than 6 may be missing.
         let missing = match is_logged {
             true => fixture.check_until_held().await,
             false => 6,
@@ -85,7 +86,7 @@ async fn plan_is_stale_if_drift_adds_an_action() {
     fixture.cloud.tamper("disk", "zone", "b");
     assert_eq!(rejection(fixture.submit(&plan).await).0, "plan_stale");
 
-    // A refreshed plan also applies if the request does not repeat `refresh`.
+    // A plan created with `refresh` can be applied by a request that does not set `refresh`.
     let mut plan = fixture.plan_refreshed(&resources).await;
     assert_eq!(plan.actions(), ["may_replace disk"]);
     plan.options.refresh = false;

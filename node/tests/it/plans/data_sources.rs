@@ -1,4 +1,5 @@
-//! Tests that a plan is tied to the results of read-only resources that its changes use.
+//! Tests plans whose changes use values from read-only resources (data sources). Such a plan is
+//! valid only for the values that were read during planning.
 
 use std::sync::{Arc, Mutex};
 

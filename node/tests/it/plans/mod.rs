@@ -1,4 +1,5 @@
-//! Tests that a plan is an upper bound on what its apply does, and consents to nothing else.
+//! Tests that applying a plan performs no action that the plan does not list, and approves no other
+//! deletion or replacement.
 
 mod adoption;
 mod cloud;
@@ -23,8 +24,8 @@ use self::cloud::Cloud;
 use crate::service::{TestServer, id, up};
 
 const STACK: &str = "web";
-/// A drift check interval that keeps the stack observed, but is too long for a check to interfere
-/// with a test.
+/// A drift check interval. Unlike zero, a year leaves drift detection enabled, but no periodic
+/// check runs during a test.
 const YEAR_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 
 /// A member whose engine manages the fake cloud.
@@ -134,7 +135,8 @@ impl Fixture {
         self.server.client.apply(&submission, &plan.options).await
     }
 
-    /// Applies the plan, checks that the stack converges without holds, and returns the effects.
+    /// Applies the plan and asserts that the stack converges with no action waiting for approval.
+    /// Returns the changes made in the fake cloud, such as `create web`.
     async fn apply(&self, plan: &Plan) -> Vec<String> {
         let reply = self.submit(plan).await.unwrap();
         let name = &plan.submission.stack.name;

@@ -101,7 +101,8 @@ async fn replacing_a_dependency_of_a_protected_resource_is_rejected() {
         assert_eq!(rejection(result).0, "resource_protected");
     }
     assert_eq!(fixture.cloud.take_effects(), [""; 0]);
-    // An in-place update is accepted, because the protection still applies during convergence.
+    // An in-place update that keeps the protection is accepted. If the update turned out to need a
+    // replacement, the protection would still block it then.
     fixture
         .converge(&submission(&resources("a", 2, true)))
         .await;

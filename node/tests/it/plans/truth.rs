@@ -227,7 +227,8 @@ async fn members_of_an_unknown_group_may_be_deleted() {
     let settled = fixture.plan(&resources(3, 1)).await;
     assert!(!settled.summary.has_changes, "{settled:#?}");
 
-    // The members are also updated, which may happen before the group shrinks.
+    // This change shrinks the group and updates its members. A member may be updated before it is
+    // removed, so the number of updates varies and only deletions are counted.
     let plan = fixture.plan(&resources(1, 2)).await;
     assert_eq!(plan.summary.unknown_groups, ["all"]);
     assert_eq!(plan.summary.may_delete, 3);

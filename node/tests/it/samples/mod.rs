@@ -115,8 +115,8 @@ pub(crate) fn settings() -> Settings {
     }
 }
 
-/// Returns settings as the first release stored them, with that release's implicit values for the
-/// omitted fields.
+/// Returns sample settings that the first release could store. That release did not store the two
+/// per-entry limits, so they have the values that it always used.
 pub(crate) fn first_release_settings() -> Settings {
     Settings {
         items_per_entry: 500,

@@ -222,8 +222,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the record of the change that a new attempt will make. A retry of the same change
-    /// reuses the existing record and its idempotency key.
+    /// Returns the `EffectRow` that describes what a new provider call is meant to do to the
+    /// object. A retry of the same change reuses the existing row, and thus the same idempotency
+    /// key.
     fn effect_for_attempt(
         &self,
         id: InstanceId,

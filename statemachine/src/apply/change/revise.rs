@@ -100,8 +100,9 @@ impl ApplyContext<'_> {
         revision
     }
 
-    /// Stores a revision's undo record, and keeps the previous template head (the template without
-    /// its resources) and parameters for rollbacks.
+    /// Stores the record needed to undo `revision`. Also increments the reference counts of the
+    /// previous parameters and template head (the template without its resources), so that a
+    /// rollback can restore them.
     fn record_revision(&mut self, id: StackId, revision: Revision, row: RevisionRow) {
         for blob in [row.head, row.parameters].into_iter().flatten() {
             self.hold_blob(blob);

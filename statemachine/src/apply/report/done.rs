@@ -31,14 +31,15 @@ impl ApplyContext<'_> {
         let unhealthy = done.unhealthy;
         let remark = done.remark.clone();
         let signal_wait = done.signal_wait;
-        // An adopted object may not match the definition, so leave its fingerprint empty to force
-        // an update.
+        // An imported object may not match the definition. For an import, the fingerprint is
+        // therefore left empty below, which forces an update.
         let is_import = assignment.action == Action::Create && self.is_importing(id);
         let is_import_by_id = is_import && self.is_importing_by_id(id);
         let is_quiet = self.is_unchanged_reread(id, assignment, &done);
         let now_s = self.wall_s();
         let realm = self.realm_of(id, assignment.definition);
-        // The call that processes the signals of a create is part of that create.
+        // When a create waits for signals, a later update call processes them. That call only
+        // finishes the create, so it must not set the object's update time.
         let wait = self.state.instance(id).row.signal_wait.as_deref();
         let continues_create = self.state.has(Feature::LifecycleDeployments)
             && wait.is_some_and(|wait| {
@@ -87,7 +88,8 @@ impl ApplyContext<'_> {
             if !is_quiet {
                 self.emit_instance(id, kind, message);
             }
-            // An imported object has yet to be updated to match the definition.
+            // An import does not finish the resource's change, because an update must still bring
+            // the object in line with the definition.
             if !is_import {
                 self.finish_action(id, assignment.token.0);
             }
@@ -166,12 +168,12 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Resolves a conflict between two instances that claim the same name as their physical id.
-    /// Returns `true` if the owner cannot be determined yet.
+    /// Handles a report in which instance `id` claims a name that is already the physical id of
+    /// `holder`. Returns `true` if the real owner cannot be determined yet.
     ///
-    /// Only one object can have the name, and the provider reports an object only if it carries the
-    /// reporting instance's key. So if the action started after the last change to `holder`, the
-    /// holder's object must be gone. Otherwise another probe is needed.
+    /// Only one object can have the name, and the provider reported the object because it carries
+    /// the key of `id`. If `holder` has been idle since before the action started, its object must
+    /// be gone, so `holder` is removed. Otherwise `id` becomes `Unknown` and is probed again.
     fn handle_name_conflict(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
         let row = &self.state.instance(holder).row;
         if row.in_flight().is_none() && row.last_change < token.0 {
@@ -184,8 +186,8 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Unknown, message);
         self.edit(id, |row| {
             row.assignment = None;
-            // Do not record the object as seen. If a probe then finds no object, that is not yet
-            // taken as proof of absence.
+            // Leave `seen_present` unchanged, because the object may belong to `holder`. Without
+            // that flag, a probe that finds no object is not immediately taken as proof of absence.
             row.observed = ObservedState::Unknown;
             row.had_lost_call = true;
             if let Some(effect) = &mut row.effect {

@@ -9,11 +9,12 @@ use crate::row::{Action, AssignmentRow, ObservedState};
 use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
 
-/// Grace period, in milliseconds, after which an aborted call can no longer take effect.
+/// How long an aborted provider call may still take effect, in milliseconds, because its requests
+/// may be in transit.
 ///
 /// The period starts when the engine aborts the call or loses its lease, regardless of the call's
-/// own deadline, and covers requests still in transit. A provider declares any additional delay as
-/// lag in its schema.
+/// own deadline. A provider whose effects appear later declares the extra delay as lag in its
+/// schema.
 const ABORTED_CALL_GRACE_MS: u64 = 2_500;
 
 impl ApplyContext<'_> {
@@ -55,8 +56,9 @@ impl ApplyContext<'_> {
     /// Taints an instance whose create failed partway. If the physical id is unknown, a probe or an
     /// operator must find the object.
     ///
-    /// If this failure reported no id, a stored id must come from an earlier attempt and is not
-    /// used, unless the type's ids are names.
+    /// `id_reported` says whether this failure included an id. If not, any stored id came from an
+    /// earlier attempt and may name a different object, so the id is cleared. An id that is a name,
+    /// such as a path, is kept.
     fn taint(&mut self, id: InstanceId, id_reported: bool) {
         if !id_reported && !self.state.instance(id).row.traits.id_is_name {
             self.replace_physical_id(id, None);
@@ -142,8 +144,8 @@ impl ApplyContext<'_> {
         self.count_failure(RetrySubject::Resource(owner), failure);
     }
 
-    /// Returns whether the assignment still targets the desired state. Failures of superseded
-    /// assignments are not counted.
+    /// Returns whether the assignment was applying the resource's current desired state. If the
+    /// desired state has changed since, a failure does not count towards the retry limit.
     fn targets_desired_state(&self, id: InstanceId, assignment: &AssignmentRow) -> bool {
         let row = &self.state.instance(id).row;
         let resource = self.state.resource(row.resource);
@@ -192,8 +194,8 @@ impl ApplyContext<'_> {
                 return;
             }
             if row.traits.derived_id {
-                // The type has no external object, so the lost action either had no effect or can
-                // be repeated.
+                // The type has no external object, so no probe is needed. Treat the interrupted
+                // action as not done, because repeating the action is safe.
                 row.observed = match action {
                     Some(Action::Create) => ObservedState::Absent,
                     _ => ObservedState::Present { healthy: true },
@@ -218,8 +220,9 @@ impl ApplyContext<'_> {
         self.record_target_fingerprint(id);
     }
 
-    /// Computes and stores the fingerprint of the state that a lost action was applying. This must
-    /// happen before the instance's dependencies change.
+    /// Stores the fingerprint that the instance would have if its interrupted create or update had
+    /// succeeded. Must be called before the instance's dependencies change, because the fingerprint
+    /// includes their values.
     fn record_target_fingerprint(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let Some(effect) = row

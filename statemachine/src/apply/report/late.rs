@@ -52,7 +52,8 @@ impl ApplyContext<'_> {
         ReportOutcome::IdKept
     }
 
-    /// Builds the record of a create that has finished but may or may not have taken effect.
+    /// Returns an `EffectRow` for a create with an unknown outcome. The call is known to have
+    /// ended, so its deadline is the current time.
     fn in_doubt_effect(&self, definition: Digest) -> Box<EffectRow> {
         Box::new(EffectRow {
             key: self.index,
@@ -66,8 +67,9 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Adds an orphan instance for a duplicate object that was created for the instance `beside`,
-    /// so that the duplicate gets deleted.
+    /// Tracks a duplicate object that was created for the instance `beside`. The duplicate gets an
+    /// obsolete instance of its own (an *orphan*), so that it is deleted. `confirmed` says whether
+    /// the duplicate is known to exist.
     pub(super) fn add_orphan(&mut self, beside: InstanceId, physical_id: Text, confirmed: bool) {
         let id = self.next_instance();
         let row = &self.state.instance(beside).row;
@@ -86,8 +88,9 @@ impl ApplyContext<'_> {
         self.add_instance(id, orphan);
     }
 
-    /// Sets an instance's physical id. If this replaces a different, unconfirmed id, the old id is
-    /// tracked as an orphan, because an earlier attempt may have created that object too.
+    /// Sets an instance's physical id. An earlier attempt may have left a different, unconfirmed
+    /// id, whose object may exist too. That id moves to a new orphan instance, so that the object
+    /// is probed and deleted instead of leaked.
     pub(crate) fn replace_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let unconfirmed = self.unconfirmed_id(id).cloned();
         let type_name = self.type_name_of(id);
@@ -103,11 +106,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instance's physical id if it was reported but the object was never confirmed to
-    /// exist.
+    /// Returns the instance's physical id if a provider reported the id but never confirmed that
+    /// the object exists.
     ///
-    /// Returns `None` for an orphan. Orphans are probed by id, so a result with a different id
-    /// means that the original object does not exist.
+    /// Always returns `None` for an orphan (an instance that tracks a stray object). An orphan is
+    /// probed by id, so if the probe returns a different id, no object has the old id.
     pub(super) fn unconfirmed_id(&self, id: InstanceId) -> Option<&Text> {
         let row = &self.state.instance(id).row;
         let unconfirmed = row.physical_id.as_ref();
@@ -188,8 +191,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the stack that tracks an orphan. A deleted stack is recreated under the same id,
-    /// without claiming its name.
+    /// Returns the stack in which to track an orphan, an object that a late report revealed. If the
+    /// stack was deleted, it is recreated under the same id in the deleting state. Its name stays
+    /// available to other stacks.
     fn stack_for_orphan(&mut self, tombstone: &TombstoneRow) -> StackId {
         let id = tombstone.stack;
         if !self.state.stacks.contains_key(&id) {

@@ -46,19 +46,21 @@ impl ApplyContext<'_> {
             if let Some(effect) = &mut row.effect {
                 effect.seen_absent = true;
                 if fences {
-                    // The provider now rejects calls older than the probe. Only changes that have
-                    // already been made can still become visible.
+                    // The provider has seen the probe's fencing token and now rejects the
+                    // interrupted call, so that call's deadline is effectively now. A change that
+                    // the call has already made can still become visible later.
                     effect.not_after_ms = effect.not_after_ms.min(now_ms);
                 }
             }
         });
     }
 
-    /// Records that the dependent creates that followed this instance in a lost chunk never reached
-    /// the provider.
+    /// Records that the creates of this instance's dependents never reached the provider. Those
+    /// creates came after this instance in a chunk (an ordered batch of actions) whose results were
+    /// lost.
     ///
-    /// Must run before the instance is forgotten. Otherwise those instances would be put on hold if
-    /// their provider needs the inputs of the create in order to probe.
+    /// Must run before this instance is removed from the state. A provider may need the inputs of a
+    /// create to probe a dependent, and without them the dependent would be put on hold.
     fn mark_followers_not_called(&mut self, id: InstanceId) {
         if !self.state.has(Feature::FollowersWereNotCalled) {
             return;
@@ -129,8 +131,8 @@ impl ApplyContext<'_> {
                     row.definition = effect.definition;
                     row.traits.realm = realm.unwrap_or(row.traits.realm);
                 }
-                // After a lost delete, the object keeps its previous fingerprint and is deleted
-                // again.
+                // The interrupted action was a delete, and the object is still intact. Keep the
+                // fingerprint. The delete will be retried.
                 None if matches_target => {}
                 _ => row.fingerprint = None,
             }
@@ -151,8 +153,9 @@ impl ApplyContext<'_> {
             .as_ref()
             .is_some_and(|lost_effect| lost_effect.host.is_some())
         {
-            // The original host cannot determine the result, but any host may still find the object
-            // by its name or id.
+            // The host that made the interrupted call cannot determine its outcome. Before
+            // involving an operator, let any host probe again and search for the object by name or
+            // id.
             self.emit_instance(id, EventKind::Looked, Message::external(message));
             self.edit(id, |row| {
                 row.assignment = None;
