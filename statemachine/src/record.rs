@@ -44,7 +44,7 @@ pub struct RecordWrite {
     pub expected_version: Option<u64>,
 }
 
-/// The description of a write in the audit log.
+/// The fields of the audit log entry for a `WriteRecords` command.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct RecordAudit {
     pub action: Text,

@@ -61,8 +61,8 @@ pub enum RowKey {
     /// A resource and its desired state.
     Resource(ResourceId),
     Instance(InstanceId),
-    /// An attribute value of an instance, keyed by attribute name. The name `None` stands for the
-    /// reference id.
+    /// An attribute value of an instance, keyed by attribute name. The name `None` holds the value
+    /// that `get_resource` returns.
     Attribute(InstanceId, Option<Text>),
     /// An instance's private provider data.
     Private(InstanceId),
@@ -82,7 +82,8 @@ pub enum RowKey {
     Revision(StackId, Revision),
     /// The desired state of a resource before a revision changed it, used for rollback.
     Undo(StackId, Revision, Text),
-    /// The progress of a staged change.
+    /// The progress of a change that is written as several log entries: the parts received and the
+    /// items applied.
     Stage(RequestId),
     /// A part of a staged change, keyed by the position of its first item.
     Staged(RequestId, u32),
@@ -146,7 +147,8 @@ pub struct ResourceRow {
     pub last_policy: Option<Box<Policy>>,
     /// Dependencies of the desired definition, sorted by id and deduplicated.
     pub requires: Box<[ResourceId]>,
-    /// The cause of a user's last change to the resource itself, as opposed to its dependencies.
+    /// How and when a user last changed this resource: by a submission or by a plan. Changes that
+    /// reach the resource through its dependencies are not recorded here.
     pub cause: Option<Cause>,
     pub extras: Sparse<ResourceExtras>,
 }
@@ -154,8 +156,9 @@ pub struct ResourceRow {
 /// The fields of a [`ResourceRow`] that are usually unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceExtras {
-    /// Set if the provider requires a replacement. Holds the desired fingerprint for which it made
-    /// that decision.
+    /// Set if the provider has reported that the pending change needs a new object. Holds the
+    /// resource's desired fingerprint at that time, because the report applies only to that desired
+    /// state.
     pub replacing: Option<Box<Digest>>,
     /// The instance that was deleted before its replacement was created. Cleared once the
     /// replacement settles.
@@ -210,8 +213,8 @@ pub struct Predecessor {
     pub traits: TypeTraits,
     /// The error message, set once all attempts to create the replacement have failed.
     pub failure: Option<Text>,
-    /// Set when the resource falls back to this definition. Holds the number of times that the
-    /// desired definition failed to apply.
+    /// Set if creating the replacement failed and the resource is being recreated from this old
+    /// definition instead. Holds the number of failed attempts with the new definition.
     pub fallback_after: Option<u32>,
 }
 
@@ -276,7 +279,8 @@ pub struct AssignmentRow {
     pub detached: Box<[InstanceId]>,
 }
 
-/// An intended change to an object, tracked across all attempts.
+/// Describes the create, update or delete that is being attempted on an object. Unlike an
+/// assignment, this record is kept across retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectRow {
     /// Log index of the first assignment for this change. Used as the last part of the idempotency
@@ -285,7 +289,8 @@ pub struct EffectRow {
     pub action: Action,
     /// The target definition.
     pub definition: Digest,
-    /// The target fingerprint, or `None` if the inputs are not known yet.
+    /// The fingerprint that the instance will have if the action succeeds. `None` if the values
+    /// that the definition references are not known yet.
     pub target_fingerprint: Option<Digest>,
     /// The time after which no attempt can still be running, in milliseconds on the state machine's
     /// clock.
@@ -294,7 +299,8 @@ pub struct EffectRow {
     pub in_doubt: bool,
     /// Set if a probe has found no object.
     pub seen_absent: bool,
-    /// The host of the last attempt, if only engines on that host can determine the call's result.
+    /// The host that made the last provider call. Set only if the call can outlive its engine, in
+    /// which case only that host can find out the result.
     pub host: Option<Text>,
 }
 
@@ -325,7 +331,7 @@ impl ReportedDrift {
 /// The digest of an instance's attribute value.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Output {
-    /// The attribute name, or `None` for the reference id.
+    /// The attribute name, or `None` for the value that `get_resource` returns.
     pub name: Option<Text>,
     pub digest: Digest,
 }
@@ -334,8 +340,8 @@ pub struct Output {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceRow {
     pub resource: ResourceId,
-    /// The instance id in the object's ownership tag. This is the instance's own id, unless the
-    /// object is an orphan that was discovered through a late report.
+    /// The instance id with which the provider tagged the object. Normally this instance's own id.
+    /// For a stray object that a late report revealed, the id of the instance that created it.
     pub origin: InstanceId,
     /// Capabilities of the instance's type.
     pub traits: TypeTraits,
@@ -352,10 +358,11 @@ pub struct InstanceRow {
     pub observed: ObservedState,
     /// Set once the object has been confirmed to exist.
     pub seen_present: bool,
-    /// Set once deletion has started. Only a plan that has found the object can reverse a deletion.
+    /// Set once deletion has started. From then on, the instance can be put back into use only by a
+    /// plan that found its object still present (see `PlannedActions::restore`).
     pub delete_begun: bool,
-    /// Set if the instance must be deleted, either because its create failed partway or because its
-    /// object is an orphan.
+    /// Set if the object must be deleted rather than used. Either its create failed partway, or it
+    /// is an orphan: a stray object that a late report revealed.
     pub tainted: bool,
     /// Set if the result of any past call for this instance may have been lost.
     pub had_lost_call: bool,
@@ -370,7 +377,8 @@ pub struct InstanceRow {
     pub cascade_replace: bool,
     /// The current assignment, if any.
     pub assignment: Option<Box<AssignmentRow>>,
-    /// The change being made to the object, which is tracked across attempts.
+    /// The create, update or delete that is being attempted. Unlike `assignment`, this is kept
+    /// across retries.
     pub effect: Option<Box<EffectRow>>,
     /// Index of the last log entry that assigned, reported on or modified the instance.
     pub last_change: u64,
@@ -389,7 +397,7 @@ pub struct InstanceExtras {
     pub role: Role,
     /// The instance's host, if the type is host-bound.
     pub host: Option<Text>,
-    /// The scope in which `physical_id` is unique.
+    /// The location and account within which `physical_id` is unique.
     pub id_scope: IdScope,
     /// Set while the instance's action is waiting for a signal.
     pub signal_wait: Option<Box<SignalWaitRow>>,

@@ -1,7 +1,7 @@
-//! Out-of-line storage for fields that usually have their default value.
+//! Saves memory by boxing fields that usually have their default value.
 //!
-//! Every member holds every resource and instance in memory, so an inline field costs its full size
-//! a million times even if no resource uses the field.
+//! Every member holds all resources and instances in memory. With a million resources, an ordinary
+//! field is stored a million times, even if no resource uses it.
 
 use std::fmt;
 use std::ops::Deref;
@@ -57,8 +57,8 @@ impl<T: SharedDefault + fmt::Debug> fmt::Debug for Sparse<T> {
     }
 }
 
-/// Makes the fields of `$owner.$field`, a `Sparse<$fields>`, readable as fields of `$owner`, so that
-/// readers do not depend on which fields are stored out of line.
+/// Implements `Deref` from `$owner` to the `Sparse<$fields>` in `$owner.$field`. Code can then read
+/// `row.host` instead of `row.extras.host`, without knowing which fields are stored out of line.
 macro_rules! sparse_fields {
     ($owner:ident . $field:ident : $fields:ty) => {
         impl std::ops::Deref for $owner {

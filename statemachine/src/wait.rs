@@ -30,7 +30,7 @@ pub enum WaitReason {
     },
     /// The instance cannot be deleted while other instances depend on it.
     StillRequired {
-        /// Name of the first such dependent.
+        /// The resource name of the first dependent that blocks the deletion.
         first: Text,
     },
     /// The replaced instance cannot be deleted until its replacement has settled.
@@ -43,9 +43,11 @@ pub enum WaitReason {
     NameHeld(InstanceId),
     /// The instance is `Unknown`, and the given dependency must be probed first.
     ProbeOrder(InstanceId),
-    /// A probe found no object, but a lost call may still take effect.
+    /// A probe found no object, but an interrupted call may still take effect. The next probe waits
+    /// until that is no longer possible.
     LateEffect {
-        /// End of the waiting period, in milliseconds on the state machine's clock.
+        /// The time after which the interrupted call can no longer take effect, in milliseconds on
+        /// the state machine's clock.
         until_ms: u64,
     },
     /// The action is backing off after a failed attempt.

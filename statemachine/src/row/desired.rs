@@ -36,7 +36,8 @@ sparse_fields!(DesiredRow.extras: DesiredExtras);
 impl SharedDefault for DesiredExtras {
     #[inline]
     fn shared_default() -> &'static Self {
-        // An empty boxed slice cannot be built in a constant.
+        // Initialized lazily, because `DesiredExtras` contains boxed slices, which cannot be built
+        // in a constant even when empty.
         static DEFAULT: LazyLock<DesiredExtras> = LazyLock::new(DesiredExtras::default);
         &DEFAULT
     }

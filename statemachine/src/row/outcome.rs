@@ -65,7 +65,8 @@ pub enum AssignRejection {
     /// The resource or instance no longer exists.
     #[error("the resource or instance no longer exists")]
     Unknown,
-    /// The desired definition has changed since the work was selected.
+    /// The resource's desired definition changed after the dispatcher chose this action and before
+    /// the assignment was applied.
     #[error("the resource's desired definition has changed")]
     Superseded,
     /// The engine has expired or registered again.
@@ -94,11 +95,12 @@ pub enum AssignRejection {
 /// The reason an item cannot be part of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkRejection {
-    /// The action is neither a first create nor an update that may follow the earlier actions.
+    /// The action cannot be batched. Only the create of a resource without instances, or a plain
+    /// update (see `rules::chain`), may be assigned before its dependencies have settled.
     #[error("a chunk can only contain first creates, plain updates and deletes")]
     NotACreate,
-    /// The provider cannot probe the object, which would be necessary if the chunk's result were
-    /// lost.
+    /// The resource type cannot be probed. If the engine dies, every action in its chunk has an
+    /// unknown outcome, so only types that can be probed may be batched.
     #[error("the provider cannot probe for objects")]
     CannotProbe,
     /// A dependency outside the chunk is not settled.
@@ -196,8 +198,8 @@ pub enum Rejection {
     /// The engine has expired or registered again.
     #[error("engine {0} is not live")]
     EngineNotLive(EngineRef),
-    /// The previous incarnation named in the registration is not the current one. Holds the current
-    /// incarnation, which is 0 if the member has no engine.
+    /// The registration is outdated: its `previous_incarnation` is not the engine's current
+    /// incarnation. Holds the current incarnation, which is 0 if the member has no engine.
     #[error("the engine has since registered as {0}")]
     EngineChanged(EngineRef),
     /// The host cannot be forgotten while it has a live engine.

@@ -15,7 +15,8 @@ pub struct StackRow {
     pub owns_name: bool,
     /// The latest revision.
     pub revision: Revision,
-    /// The most recent revision that settled before being superseded.
+    /// The most recent revision at which all resources were settled. This is the default target of
+    /// a rollback.
     pub settled_revision: Revision,
     pub options: StackOptions,
     /// Digest of the template without its resources.
@@ -39,10 +40,11 @@ pub struct StackRow {
     pub events_from: u64,
     /// Accepted changes that are not fully applied yet, oldest first.
     pub queue: Vec<PendingStep>,
-    /// Progress of notifying dependents that resources have settled. Resumed last in, first out.
+    /// The resources that have settled but have not yet notified all their dependents, each with
+    /// its progress. Later log entries resume from the end of the list.
     pub settling: Vec<SettleCursor>,
-    /// Progress of notifying dependents that resources have become unsettled. Resumed last in,
-    /// first out.
+    /// The resources that have become unsettled but have not yet notified all their dependents,
+    /// each with its progress. Later log entries resume from the end of the list.
     pub unsettling: Vec<UnsettleCursor>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
@@ -184,8 +186,8 @@ pub struct UnsettleCursor {
     pub resource: ResourceId,
     /// Dependents up to and including this id have been notified.
     pub after: ResourceId,
-    /// Dependents above this id need no notification, because they never saw the resource as
-    /// settled.
+    /// The last dependent to notify. Dependents with higher ids were never told that the resource
+    /// had settled, so they need no correction.
     pub through: ResourceId,
 }
 
@@ -203,7 +205,8 @@ pub enum PendingStep {
     RemoveAll {
         /// The revision that deletes the stack.
         revision: Revision,
-        /// Resources up to and including this name have been processed.
+        /// The last resource removed so far. Resources are removed in name order, and the next
+        /// batch resumes after this name.
         after: Option<Text>,
     },
     /// Reset the stack's failures.

@@ -13,16 +13,19 @@ use crate::rules::consent::is_stateful;
 use crate::rules::drift::drift_policy;
 use crate::state::State;
 
-/// Minimum number of vanished objects that suggests wrong credentials or a faulty service.
+/// The lowest threshold for a mass disappearance. If this many objects of one provider vanish
+/// together, wrong credentials or a faulty service are a likely cause.
 const MIN_MASS_VANISH: u64 = 5;
-/// Large stacks lose objects routinely, so the threshold is at least one in this many resources.
+/// Raises the mass disappearance threshold for large stacks, which lose objects routinely. The
+/// threshold is at least the stack's resource count divided by this number.
 const MASS_VANISH_DIVISOR: u64 = 1_000;
-/// Minimum length of the window in which vanished objects are counted, in milliseconds. The window
-/// covers at least one drift check of every object.
+/// The shortest period over which vanished objects are counted, in milliseconds. The period is
+/// extended if necessary, so that every object gets a drift check within it.
 const MIN_VANISH_WINDOW_MS: u64 = 60_000;
 /// Number of consecutive repairs after which recurring drift is reported instead of repaired.
 const MAX_REPAIRS: u32 = 3;
-/// Time allowed for the drift check after a repair to run and be committed, in milliseconds.
+/// Drift counts as recurring if the first check after a repair finds it again. This is the extra
+/// time, in milliseconds, allowed for that check to run and be committed.
 const CHECK_SLACK_MS: u64 = 10_000;
 
 /// Returns the provider part of a type name, such as `OS` or `aws`. Each built-in type has its own
@@ -48,8 +51,11 @@ fn stack_and_provider(state: &State, id: InstanceId) -> (StackId, Text) {
 }
 
 impl ApplyContext<'_> {
-    /// Counts an object that has newly vanished. All observations of an entry are counted before
-    /// any is applied, so that a batch is held as a whole.
+    /// Counts a newly vanished object towards the threshold at which recreating objects needs
+    /// approval.
+    ///
+    /// The caller counts all observations of a log entry before applying any. If the entry crosses
+    /// the threshold, none of its objects is then recreated without approval.
     pub(crate) fn count_vanished(&mut self, item: &ObserveItem) {
         let id = item.instance;
         if !self.state.has(Feature::ConsentRequired)
@@ -75,7 +81,8 @@ impl ApplyContext<'_> {
             }),
             Some(entry) => {
                 entry.count = entry.count.saturating_add(1);
-                // Keep the brake engaged for as long as objects continue to vanish.
+                // Once the threshold is reached, each further disappearance restarts the window.
+                // Recreating objects then needs approval for as long as objects keep vanishing.
                 if u64::from(entry.count) >= threshold {
                     entry.since_ms = now_ms;
                 }
@@ -87,8 +94,9 @@ impl ApplyContext<'_> {
         MIN_MASS_VANISH.max(self.state.stack(stack).desired / MASS_VANISH_DIVISOR)
     }
 
-    /// Returns the hold that suspends the repair of `drift`. If the repair may proceed, counts the
-    /// repair and returns `None`.
+    /// Checks whether repairing `drift` needs approval, because many objects vanished at once or
+    /// the drift keeps returning. If so, returns the reason. Otherwise counts the repair towards
+    /// `MAX_REPAIRS` and returns `None`.
     pub(crate) fn check_brakes(&mut self, id: InstanceId, drift: ReportedDrift) -> Option<Hold> {
         let is_exempt = drift != ReportedDrift::Changed && is_disposable(self.state, id);
         if !self.state.has(Feature::ConsentRequired) || !self.state.wanted(id) || is_exempt {

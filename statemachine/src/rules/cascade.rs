@@ -1,7 +1,9 @@
-//! Cascading deletes for delete-before-create replacements.
+//! Cascading deletes: deleting dependents when an object is deleted before its replacement is
+//! created.
 //!
-//! Dependents that cannot be updated in place are deleted first, transitively, and recreated after
-//! the replacement. Otherwise their own deletion would run against an object that no longer exists.
+//! A dependent that cannot be updated in place must be replaced too. Such dependents are deleted
+//! first, transitively, and recreated after the replacement. If they were deleted later, the object
+//! that their deletion acts on would already be gone.
 
 use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
@@ -27,8 +29,8 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     let owner_of = |required: InstanceId| state.instance(required).row.resource;
     let required = row.requires.iter().copied();
     let mut required = required.filter(|required| early_deletes.contains(required));
-    // A first delete attempt does not make the instance unusable, because the attempt can still be
-    // declined.
+    // `delete_begun` normally means that the object is no longer usable. Make an exception during
+    // the first delete attempt, which the engine may still decline without touching the object.
     let is_first = row.in_flight().is_some_and(|flight| flight.first_delete);
     let is_broken = row.tainted || (row.delete_begun && !is_first);
     let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
@@ -76,8 +78,9 @@ fn requires_replacement(state: &State, id: InstanceId) -> bool {
     }
 }
 
-/// Returns whether a cascade must skip the resource because it cannot be replaced or has a pending
-/// hook.
+/// Returns whether the resource must not be deleted along with a replaced dependency. This is the
+/// case if replacing the resource is forbidden, or if it waits at a hook or has a pending
+/// `pre-update` hook.
 fn is_exempt_from_cascade(state: &State, id: ResourceId) -> bool {
     let hooks = state.resource(id).row.hooks.as_deref();
     is_irreplaceable(state, id)
@@ -108,8 +111,8 @@ fn is_up_to_date(state: &State, id: InstanceId) -> bool {
     state.resource(row.resource).unsettled == 0 && has_desired_fingerprint(state, id)
 }
 
-/// Returns the replaced instances that may have caused a cascade to `dependents`, limited to those
-/// whose replacement can still be undone.
+/// Returns the direct or indirect dependencies whose replacement may be the reason why `dependents`
+/// were flagged with `cascade_replace`. Omits replacements that can no longer be undone.
 fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTreeSet<InstanceId> {
     let (mut pending, mut seen) = (Vec::from_iter(dependents.iter().copied()), dependents);
     let mut replaced = BTreeSet::new();
@@ -133,9 +136,9 @@ fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTr
 }
 
 impl ApplyContext<'_> {
-    /// If `id` is deleted before its replacement, flags the instances in `cascade` for replacement
-    /// too. An instance is flagged only if it depends on `id` directly or through other flagged
-    /// instances.
+    /// If `id` is deleted before its replacement is created, sets `cascade_replace` on the
+    /// dependents in `cascade`, so that they are replaced too. Skips any instance that does not
+    /// depend on `id`, either directly or through other instances in `cascade`.
     pub(crate) fn start_cascade(&mut self, id: InstanceId, cascade: &[InstanceId]) {
         if !cascade.is_empty() && self.state.instance(id).row.may_delete_before_create() {
             let cascade: BTreeSet<&InstanceId> = cascade.iter().collect();
@@ -145,8 +148,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Clears the cascade flags of a restored instance and its transitive dependents. Returns any
-    /// other replaced instances that may have caused the flags to be set.
+    /// Called when the replacement of `id` is undone. Clears `cascade_replace` on the instance and
+    /// its transitive dependents. Those dependents may also have been flagged by the replacement of
+    /// other dependencies, which are returned.
     pub(crate) fn cancel_cascade(&mut self, id: InstanceId) -> BTreeSet<InstanceId> {
         self.set_cascade_replace(id, false);
         let spared = self.flag_dependents(id, false, |state, dependent| {
@@ -155,9 +159,8 @@ impl ApplyContext<'_> {
         replaced_dependencies(self.state, spared)
     }
 
-    /// Sets the cascade flag to `cascade` on each transitive dependent that matches `filter`, and
-    /// returns those dependents. The traversal does not continue past a dependent that does not
-    /// match.
+    /// Sets `cascade_replace` to `cascade` on the transitive dependents of `id` that match
+    /// `filter`, and returns them. The traversal stops at a dependent that does not match.
     fn flag_dependents(
         &mut self,
         id: InstanceId,
@@ -178,8 +181,8 @@ impl ApplyContext<'_> {
         found
     }
 
-    /// Recomputes whether an instance is part of a cascading delete, and whether its own deletion
-    /// cascades to dependents.
+    /// Recomputes an instance's role in delete-first replacements: whether it must be deleted ahead
+    /// of a replaced dependency, and whether its own dependents may have to be deleted ahead of it.
     pub(crate) fn update_cascade(&mut self, id: InstanceId) {
         let cascades = cascade_source(self.state, id).is_some()
             || (is_deleted_first(self.state, id)
@@ -196,7 +199,8 @@ impl ApplyContext<'_> {
                 }
             }
         }
-        // An object that is never deleted causes no cascade.
+        // A retained or externally managed object is never deleted, so its dependents need not be
+        // deleted ahead of it.
         let deletes_before_create =
             deletes_before_create(self.state, id) && !is_never_deleted(self.state, id);
         let stack = self.stack_of(id);
@@ -232,7 +236,9 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|owner| self.enqueue(owner));
     }
 
-    /// Re-evaluates cascading deletes after the stack's protection or consent has changed.
+    /// Re-evaluates the dependents of every instance that is deleted before its replacement. Called
+    /// when the stack's protection or consent changes, which affects whether those dependents may
+    /// be deleted too.
     pub(crate) fn wake_cascades(&mut self, id: StackId) {
         let early_deletes = self.state.stack(id).early_deletes.clone();
         for instance in early_deletes {

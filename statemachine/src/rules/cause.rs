@@ -1,9 +1,12 @@
-//! Tracks why a resource is changing, which determines the consent that the change has.
+//! Tracks why a resource is changing, which determines whether the change may destroy a stateful
+//! object.
 //!
-//! A revision records its origin on each resource that the revision changes, and drift records an
-//! automatic change. When an action changes an instance's attribute values, the instance stores the
-//! origin, and the dependents that reference the instance inherit that origin. Consent therefore
-//! follows the values that actually changed, and needs no graph traversal.
+//! Every change has an *origin*: a user's submission, an applied plan, or an automatic change such
+//! as a drift repair. The origin is recorded on each directly affected resource. If an action then
+//! changes an instance's attribute values, the instance stores the origin, and dependents that
+//! reference the instance inherit it.
+//!
+//! Consent therefore spreads only where values actually changed, without a traversal of the graph.
 
 use crate::command::{ConsentScope, Policy};
 use crate::context::ApplyContext;
@@ -18,8 +21,8 @@ pub(crate) fn stack_consent(state: &State, id: ResourceId) -> &StackConsent {
     &state.stack(state.resource(id).row.stack).row.consent
 }
 
-/// Returns the dependencies that the resource references and whose attribute values last changed
-/// after log index `since`, for a cause of the given origin.
+/// Returns the dependencies whose attribute values last changed after log index `since`, where that
+/// change had the given `origin`. Considers only dependencies whose values the resource references.
 fn changed_inputs(
     state: &State,
     id: ResourceId,
@@ -27,7 +30,8 @@ fn changed_inputs(
     since: u64,
 ) -> impl Iterator<Item = ResourceId> {
     let resource = state.resource(id);
-    // An ordering-only dependency is not an input, not even while the resource is being replaced.
+    // Collect the resources that the old or new definition references. A dependency that is only
+    // listed in `depends_on` supplies no values and never counts, even during a replacement.
     let inputs = LazyCell::new(move || {
         let replaced = resource.deposed().filter(|_| resource.current.is_none());
         let instances = resource.current.into_iter().chain(replaced);
@@ -44,8 +48,8 @@ fn changed_inputs(
     })
 }
 
-/// Returns whether a submission that is still in effect has changed the resource or its inputs
-/// after log index `since`.
+/// Returns whether a user's submission changed the resource, or a value that it references, after
+/// log index `since`. Ignores submissions from before the stack last converged or applied a plan.
 fn is_submitted(state: &State, id: ResourceId, since: u64) -> bool {
     let stack = stack_consent(state, id);
     let since = since
@@ -56,19 +60,22 @@ fn is_submitted(state: &State, id: ResourceId, since: u64) -> bool {
     state.resource(id).row.cause.is_some_and(is_live) || inputs.next().is_some()
 }
 
-/// Returns whether an automatic change of the resource itself is unfinished.
+/// Returns whether the resource has an unfinished change that no user requested, such as a drift
+/// repair. Ignores changes inherited from dependencies.
 pub(crate) fn has_automatic_change(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let started_at = resource.row.automatic.started_at;
-    // If a submission changes what a read-only resource reads, the new result belongs to that
+    // Reading a read-only resource again normally counts as an automatic change. But if a user's
+    // submission changed the resource or its inputs, the new result is attributed to that
     // submission.
     let is_read_only = || resource.policy().is_some_and(|policy| policy.read_only);
     started_at > stack_consent(state, id).converged_at
         && !(is_read_only() && is_submitted(state, id, started_at - 1))
 }
 
-/// Returns the resource whose automatic change `id` has not caught up with: a dependency that
-/// `id` references, or otherwise `id` itself.
+/// If resource `id` has a pending automatic change, such as a drift repair, returns the source of
+/// that change. The source is a referenced dependency whose values changed automatically, or else
+/// `id` itself.
 pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
     let applied_through = state.resource(id).row.automatic.applied_through;
     let since = applied_through.max(stack_consent(state, id).converged_at);
@@ -76,23 +83,25 @@ pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<Resourc
     dependency.or_else(|| has_automatic_change(state, id).then_some(id))
 }
 
-/// Returns the origin of the resource's pending change, or `None` if only an approval can permit a
-/// replacement.
+/// Returns whether the resource's pending change stems from a submission or is automatic. Returns
+/// `None` for neither, in which case a replacement needs an explicit approval.
 ///
-/// If both a submission and an automatic change affect the resource, either might be the reason for
-/// a replacement, so the automatic change takes precedence.
+/// If both apply, the result is `Automatic`. Either could be the reason for a replacement, so the
+/// submission's consent must not be assumed.
 pub(crate) fn pending_origin(state: &State, id: ResourceId) -> Option<Origin> {
     if automatic_trigger(state, id).is_some() {
         return Some(Origin::Automatic);
     }
-    // A change that an earlier release started has no recorded causes, and counts as a submission.
+    // If both indexes are 0, the change in progress began under a release that did not record
+    // origins. Treat such a change as a user's submission.
     let stack = stack_consent(state, id);
     let is_untracked = stack.converged_at == 0 && stack.planned_at == 0;
     (is_untracked || is_submitted(state, id, 0)).then_some(Origin::Submission)
 }
 
 impl ApplyContext<'_> {
-    /// Ends the implicit consent of a stack that has no work left from an earlier release.
+    /// Starts enforcing consent for a stack that is new or converged. A stack with unfinished work
+    /// from a release without consent tracking stays exempt until that work is done.
     pub(crate) fn require_consent(&mut self, id: StackId) {
         let stack = self.state.stack(id);
         let is_at_rest = stack.converged || stack.row.revision == Default::default();
@@ -100,20 +109,25 @@ impl ApplyContext<'_> {
             && stack.row.consent.converged_at == 0
             && is_at_rest
         {
-            // The causes that the current entry records must not count as expired.
+            // Causes up to `converged_at` count as expired. Use the previous index, so that the
+            // causes recorded by this log entry stay valid.
             self.edit_stack(id).consent.converged_at = self.index - 1;
         }
     }
 
-    /// Expires all causes and unused approvals of a converged stack.
+    /// Called when a stack converges. Ends the consent of all earlier submissions and unused
+    /// approvals, so that they cannot permit a later deletion or replacement.
     pub(crate) fn expire_consent(&mut self, id: StackId) {
         if self.state.has(Feature::ConsentRequired) {
             self.edit_stack(id).consent.converged_at = self.index;
         }
     }
 
-    /// Records why the resource is changing. A user's change does not end an unfinished automatic
-    /// change, or an unrelated edit of a drifted resource would consent to the effects of the drift.
+    /// Records why the resource is changing.
+    ///
+    /// A user's change and an automatic change are stored in separate fields, so the former does
+    /// not erase the latter. Otherwise, an unrelated edit of a drifted resource would count as
+    /// consent to a destructive drift repair.
     pub(crate) fn set_cause(&mut self, id: ResourceId, origin: Origin) {
         if !self.state.has(Feature::ConsentRequired) {
             return;
@@ -130,7 +144,8 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Records that the resource is changing because of an event outside the cluster.
+    /// Records that the resource is changing because of drift or new external data. The change
+    /// counts as automatic, so no user's submission consents to it.
     pub(crate) fn record_drift(&mut self, id: ResourceId) {
         if self.state.has(Feature::ConsentRequired) {
             self.set_cause(id, Origin::Automatic);
@@ -139,8 +154,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Records that an update has found drift that no check had reported. The drift then takes
-    /// precedence over the submission that caused the update.
+    /// Called when an update finds drift that no drift check had reported. Reclassifies the
+    /// resource's change as automatic, so that the user's submission does not count as consent to a
+    /// replacement caused by the drift.
     pub(crate) fn attribute_to_drift(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         if pending_origin(self.state, owner) == Some(Origin::Submission) {
@@ -148,8 +164,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Records that an edit in `definition` requires the replacement of the instance. If a user
-    /// submitted the edit, the submission then takes precedence over any pending drift.
+    /// Called when the edited `definition` requires a replacement by itself, regardless of drift.
+    /// If a user submitted the edit, marks any pending drift as handled, so that the submission's
+    /// consent covers the replacement.
     pub(crate) fn attribute_to_submission(&mut self, id: InstanceId, definition: Digest) {
         let owner = self.state.instance(id).row.resource;
         let resource = self.state.resource(owner);
@@ -166,7 +183,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Records the cause of a resource whose definition a revision has changed or removed.
+    /// Called when a revision changes or removes a resource. Derives the change's origin from the
+    /// revision's consent `scope`, and records that origin on the resource.
     pub(crate) fn record_revision_cause(&mut self, id: ResourceId, scope: ConsentScope) {
         let resource = self.state.resource_mut(id);
         resource.row.cause = None;
@@ -179,7 +197,8 @@ impl ApplyContext<'_> {
         self.set_cause(id, origin);
     }
 
-    /// Records the origin of an instance's new attribute values, for its dependents to inherit.
+    /// Called when an instance's attribute values change. Records whether a submission or an
+    /// automatic change caused this, so that affected dependents get the same consent.
     pub(crate) fn record_output_change(&mut self, id: InstanceId) {
         if self.state.has(Feature::ConsentRequired) {
             let origin = pending_origin(self.state, self.state.instance(id).row.resource);
@@ -188,8 +207,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Ends the automatic changes up to log index `through`, which the resource has caught up with.
-    /// They then no longer take precedence over a submission.
+    /// Marks the automatic changes, such as drift repairs, up to log index `through` as handled for
+    /// this resource. While such a change is pending, a user's submission does not count as consent
+    /// to replace the resource.
     pub(crate) fn finish_automatic_changes(&mut self, id: ResourceId, through: u64) {
         let started_at = self.state.resource(id).row.automatic.started_at;
         if !self.loading && (started_at != 0 || automatic_trigger(self.state, id).is_some()) {
@@ -197,8 +217,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Records that a create or update, which was assigned at log index `assigned_at`, has succeeded.
-    /// An approval that the action did not need then no longer permits a replacement.
+    /// Records the success of a create or update that was assigned at log index `assigned_at`. Any
+    /// earlier approval to replace the instance turned out to be unnecessary, and is no longer
+    /// valid for a replacement.
     pub(crate) fn finish_action(&mut self, id: InstanceId, assigned_at: u64) {
         let row = &self.state.instance(id).row;
         match row.consent.approved_at {
@@ -209,7 +230,8 @@ impl ApplyContext<'_> {
 
     fn set_applied_through(&mut self, id: ResourceId, through: u64) {
         if self.state.resource(id).fallback().is_some() {
-            // The resource has the previous definition, so its change is unfinished.
+            // The resource fell back to its previous definition after a failed replacement. The
+            // desired change has not been applied, so do not mark it as done.
             return;
         }
         let row = &mut self.state.resource_mut(id).row;
@@ -227,7 +249,8 @@ impl ApplyContext<'_> {
         self.touch_resource(id);
     }
 
-    /// Passes the unfinished automatic changes of a renamed resource on to its new name.
+    /// When resource `from` is renamed to `to`, copies the record of any unfinished automatic
+    /// change, such as a drift repair, to `to`.
     pub(crate) fn move_automatic_changes(&mut self, from: ResourceId, to: ResourceId) {
         let moved = self.state.resource(from).row.automatic;
         self.state.resource_mut(to).row.extras.edit(|extras| {

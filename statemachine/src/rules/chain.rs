@@ -23,14 +23,18 @@ use crate::rules::order::apply_order_wait;
 use crate::rules::settle::dependency_instances;
 use crate::state::State;
 
-/// How a follower relates to the values that the earlier updates of its chain produce.
+/// The condition under which a follower runs. A follower is an update that is assigned in the same
+/// chunk as its dependency's update, which may change the values that the follower references.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Follower {
-    /// The update is needed, and runs only if its inputs keep their current values.
+    /// The definition has changed, so an update is needed. The engine declines the update if
+    /// earlier updates in the chain change the values that it references.
     FixedInputs,
-    /// The update is needed, and runs with any inputs.
+    /// The definition has changed and the type has no external object. The update runs whether or
+    /// not earlier updates change the values that it references.
     AnyInputs,
-    /// The update is needed only if its inputs change.
+    /// The definition is unchanged, so the update is needed only if an earlier update in the chain
+    /// changes a referenced value.
     Conditional,
 }
 
@@ -40,7 +44,8 @@ impl AssignmentRow {
     }
 }
 
-/// Returns the resource's current instance, if its update may start or continue a chain.
+/// Returns the resource's current instance if its update is simple enough to be batched with the
+/// updates of its dependencies or dependents.
 pub(crate) fn chain_member(state: &State, id: ResourceId) -> Option<&InstanceRow> {
     let resource = state.resource(id);
     let (current, definition) = (resource.current?, resource.definition()?);
@@ -59,7 +64,8 @@ pub(crate) fn chain_member(state: &State, id: ResourceId) -> Option<&InstanceRow
     is_member.then_some(row)
 }
 
-/// Returns whether the instance is intact, and no rule other than a plain update applies.
+/// Returns whether the instance needs at most an ordinary in-place update: its object is healthy,
+/// and no drift, replacement, retry, hook, signal or approval is pending.
 fn is_undisturbed(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
@@ -91,8 +97,9 @@ pub(crate) fn pending_references(
         .filter(|it| (names.get(&it.resource)).is_some_and(|id| !state.resource(*id).settled))
 }
 
-/// Checks whether the update of `id` may follow the updates in `chain`. The caller must also check
-/// `apply_readiness`, which requires all other dependencies to be settled.
+/// Checks whether the update of `id` may be appended to the updates in `chain`, to run in the same
+/// chunk. The caller must also use `apply_readiness` to check that all dependencies outside `chain`
+/// are settled.
 pub(crate) fn check_follower(
     state: &State,
     id: ResourceId,
@@ -109,14 +116,16 @@ pub(crate) fn check_follower(
     match (is_edited, takes_new_values) {
         (true, false) => Ok(Follower::FixedInputs),
         (true, true) => Ok(Follower::AnyInputs),
-        // A plan may have skipped the instance, whose inputs then do not count.
+        // Exclude stacks with an applied plan. The plan may have skipped this instance, and changed
+        // inputs must then not cause an update.
         (false, true) if stack_consent(state, id).plan.is_none() => Ok(Follower::Conditional),
         (false, _) => Err(ChunkRejection::NotACreate),
     }
 }
 
-/// Returns whether the instance is a follower that must not start, because a plan, drift or a
-/// revision has affected the follower or its unfinished dependencies since the assignment.
+/// Returns whether the instance has a queued update in a chain that must no longer start. This is
+/// the case if, since the assignment, the stack got a new plan or drift, or the instance or a
+/// still-running dependency has changed.
 pub(crate) fn is_outdated_follower(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let Some(flight) = row.in_flight().filter(|it| it.is_update_follower()) else {
@@ -135,7 +144,8 @@ pub(crate) fn is_outdated_follower(state: &State, id: InstanceId) -> bool {
         || row.requires.iter().any(is_outdated)
 }
 
-/// Returns whether `result` ends a follower as if the follower had never been assigned.
+/// Returns whether `result` should be discarded and the assignment undone. Applies only to a
+/// follower: an update that was assigned before its dependencies had settled.
 pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionResult) -> bool {
     let row = &state.instance(id).row;
     if !(row.assignment.as_ref()).is_some_and(|it| it.is_update_follower()) {
@@ -143,7 +153,9 @@ pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionR
     }
     match result {
         ActionResult::Declined { .. } | ActionResult::NeedsReplace { .. } => true,
-        // New values inherit their consent from the inputs, so the inputs must be committed first.
+        // Discard a result that was computed from new inputs if a dependency has not settled yet.
+        // The result inherits its consent from the changes to those inputs, so these must be
+        // recorded first.
         ActionResult::Done(_) => {
             state.resource(row.resource).unsettled > 0
                 && (row.effect.as_ref()).is_some_and(|it| it.target_fingerprint.is_none())
@@ -153,7 +165,8 @@ pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionR
 }
 
 impl ApplyContext<'_> {
-    /// Ends the assignment of a follower that had no effect. This is routine, so no event is emitted.
+    /// Removes the assignment of a chained update that had no effect. If still needed, the update
+    /// is assigned again once its dependencies settle. This is routine, so no event is emitted.
     pub(crate) fn withdraw_follower(&mut self, id: InstanceId) {
         self.edit(id, |row| {
             row.assignment = None;

@@ -1,12 +1,13 @@
 //! Decides whether a stateful object may be deleted or replaced.
 //!
-//! Consent is either an *approval* of one instance, or the origin of a change
-//! ([`cause`](super::cause)).
+//! Consent has two sources. An operator or a plan can *approve* a specific instance. Or the origin
+//! of the change implies consent, as when a user submits a template (see [`cause`](super::cause)).
 //!
 //! A replacement is checked before the old instance is deposed, so a deposed instance may always be
-//! deleted. Other consent for a deletion is copied to the instance's row when its resource is
-//! evaluated. [`may_delete`] then depends on the instance's and resource's own rows only, which
-//! keeps the work lists valid without extra notifications.
+//! deleted. Other deletions can get their consent from elsewhere, such as a replaced dependency.
+//! That consent is copied to the instance's row when its resource is evaluated (an *admission*).
+//! [`may_delete`] therefore never reads other resources, so the lists of ready work stay valid
+//! without extra notifications.
 
 use crate::command::{Approval, Consent, DeletionPolicy};
 use crate::context::ApplyContext;
@@ -30,8 +31,8 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
     if let Some(stateful) = resource.policy().and_then(|policy| policy.stateful) {
         return stateful;
     }
-    // An instance created by an earlier release lacks the trait, which its resource gains with the
-    // next submission.
+    // An instance created by an earlier release never has the `stateless` trait. Its resource gains
+    // the trait with the next submission, so also check the resource if the type is the same.
     let type_name = |digest| &state.catalogue.definition(digest).type_name;
     let is_same_type = |desired| type_name(desired) == type_name(row.definition);
     let is_declared_stateless =
@@ -39,7 +40,9 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
     row.traits.is_stateful() && !is_declared_stateless
 }
 
-/// Returns whether a change of the given origin may destroy the objects of resource `id`.
+/// Returns whether a change's origin alone permits deleting or replacing the objects of resource
+/// `id`. A submission does, and an automatic change does with `allow_destructive_repair`. A plan
+/// must approve each instance explicitly.
 fn origin_permits(state: &State, id: ResourceId, origin: Option<Origin>) -> bool {
     let resource = state.resource(id);
     let stack = &state.stack(resource.row.stack).row;
@@ -60,18 +63,21 @@ fn is_exempt(state: &State, id: InstanceId) -> bool {
     ((row.tainted || row.consent.failed_create) && !is_recreating) || !is_stateful(state, id)
 }
 
-/// Returns whether an operator has approved or requested the destruction of the instance. A plan
-/// lists everything that may still happen, and therefore supersedes earlier approvals.
+/// Returns whether an operator has approved or requested the destruction of the instance. Approvals
+/// from before the last applied plan do not count, because that plan lists everything that may
+/// still be destroyed.
 fn is_approved(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let (stack, approved_at) = (stack_consent(state, row.resource), row.consent.approved_at);
-    // A plan may list a group member that is first updated in place, and removed by a later
-    // expansion.
+    // A successful update normally uses up an approval, but not for a removed resource. A plan may
+    // approve deleting a group member that is first updated in place, and removed only once the
+    // group's new size is known.
     let resource = state.resource(row.resource);
     let is_removed = resource.definition().is_none();
     let is_used_up = approved_at <= resource.row.automatic.applied_through;
-    // An approval does not cover later drift. Which drift led to the pending change is not
-    // recorded, so any drift in the stack counts.
+    // An approval does not cover a change caused by drift that was found after the approval. The
+    // state does not record which drift caused this change, so compare with the latest drift
+    // anywhere in the stack.
     let is_overtaken =
         || approved_at < stack.drifted_at && automatic_trigger(state, row.resource).is_some();
     let is_live = approved_at > stack.converged_at && approved_at >= stack.planned_at;
@@ -92,15 +98,17 @@ pub(crate) fn may_delete(state: &State, id: InstanceId) -> bool {
     state.instance(id).row.consent.deletion_admitted || !needs_admission(state, id)
 }
 
-/// Returns whether the deletion of an obsolete instance needs consent that the rows of the instance
-/// and its resource do not already imply.
+/// Returns whether deleting an obsolete instance requires the `deletion_admitted` flag. The flag is
+/// unnecessary if the instance and its resource already show that deletion is allowed, for example
+/// because a user removed the resource or the object is stateless.
 fn needs_admission(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
     let stack = stack_consent(state, row.resource);
     let is_live = |cause: Cause| cause.index() > stack.converged_at;
     let is_removed = resource.definition().is_none() && resource.row.cause.is_some_and(is_live);
-    // An earlier release recorded no causes for its removals and cascades.
+    // The deletion may stem from a change that began under a release without consent tracking. No
+    // cause was recorded for such a deletion, so let it proceed.
     let is_untracked = stack.converged_at == 0
         && resource.row.automatic.started_at == 0
         && (stack.planned_at == 0 || resource.definition().is_none());
@@ -113,13 +121,15 @@ fn needs_admission(state: &State, id: InstanceId) -> bool {
         && !is_exempt(state, id)
 }
 
-/// Returns the origin of the change that makes a current instance obsolete.
+/// Returns the origin of the change that causes a current instance to be deleted. If the instance
+/// is deleted because a dependency is replaced, this is the origin of the dependency's change.
 fn deletion_origin(state: &State, id: InstanceId) -> Option<Origin> {
     let row = &state.instance(id).row;
     match state.resource(row.resource).definition() {
         Some(_) if !row.tainted => pending_origin(state, cascade_source(state, id)?),
-        // A removal that a user asked for needs no admission, and a failed create needs admission
-        // only during a drift repair.
+        // The resource was removed, or its create failed. The origin matters only if the removal or
+        // create was automatic, because a removal by a user, or a failed create outside a drift
+        // repair, needs no further consent.
         _ => Some(Origin::Automatic),
     }
 }
@@ -130,8 +140,11 @@ impl ApplyContext<'_> {
         self.state.has(Feature::ConsentRequired) && !is_exempt(self.state, id)
     }
 
-    /// Records whether an instance that is removed or deleted by a cascade has consent. The record
-    /// ends with the reason for the deletion, so that it cannot permit a later, unrelated deletion.
+    /// Recomputes `deletion_admitted`: whether there is consent to delete an instance that was
+    /// removed automatically or whose dependency is being replaced.
+    ///
+    /// The flag is cleared once the instance is no longer due for deletion, so that it cannot
+    /// permit a later, unrelated deletion.
     pub(crate) fn update_admission(&mut self, id: InstanceId) {
         if self.loading || !self.state.has(Feature::ConsentRequired) {
             return;
@@ -154,8 +167,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Gives a resource the origin of the cascade that deletes its instance, for the resource's own
-    /// dependents to inherit.
+    /// Used when an instance is deleted because a dependency is being replaced. Copies the origin
+    /// of that replacement (a submission or an automatic change) to the instance's resource, so
+    /// that its own dependents get the same consent.
     fn inherit_cascade_origin(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         let Some(origin) = deletion_origin(self.state, id) else {
@@ -239,7 +253,8 @@ impl ApplyContext<'_> {
     }
 
     fn apply_approval(&mut self, stack: StackId, approval: &Approval) {
-        // A modified row makes a converged stack expire the approvals at the end of this entry.
+        // Mark the stack's row as modified. If the stack is converged, this makes the approvals
+        // expire at the end of this log entry instead of remaining available to a later change.
         self.edit_stack(stack);
         for id in &approval.destroy {
             if self.belongs_to(*id, stack) {

@@ -36,8 +36,8 @@ impl ApplyContext<'_> {
         self.state.instance(current).row.drift.is_some() && self.repair_reported_drift(current)
     }
 
-    /// Removes an instance that has no object from the state, if it is obsolete or cannot be
-    /// reused.
+    /// Finds an instance of the resource that has no object and is either obsolete or unusable for
+    /// the next create. Removes that instance from the state, and returns whether one was found.
     fn forget_absent(&mut self, id: ResourceId) -> bool {
         let leftover = self.state.instances_of(id).find(|instance| {
             self.state.instance(*instance).row.is_absent()
@@ -49,15 +49,17 @@ impl ApplyContext<'_> {
         leftover.is_some()
     }
 
-    /// Makes a replaced instance current again if it matches the desired state or its replacement
-    /// was never created.
+    /// Undoes a replacement by making the old (deposed) instance current again. Applies if the old
+    /// instance matches the desired state, or if the new object was never created. Returns `true`
+    /// if an instance was restored.
     fn restore_deposed(&mut self, id: ResourceId) -> bool {
         let Some(deposed) = instance_to_restore(self.state, id) else {
             return false;
         };
-        // Going back to the old object replaces the current object. Without consent, the provider
-        // is asked for an update instead. Loading must not act on consent that arrived since the
-        // resource was last evaluated.
+        // Restoring the old object destroys the current object, so it needs consent. Without
+        // consent, keep the current object and let the provider try an update. Also keep it while
+        // the state is being loaded: consent may have arrived since the last evaluation, but
+        // loading must not change any rows.
         let is_kept = |current| {
             !self.state.instance(current).row.is_absent()
                 && (self.loading || !may_replace(self.state, current))
@@ -68,10 +70,10 @@ impl ApplyContext<'_> {
         let mut pending = BTreeSet::from([deposed]);
         while let Some(deposed) = pending.pop_first() {
             self.restore_instance(deposed);
-            // A cascade flag does not record which replacement set it. We therefore also undo the
-            // replacements of the flagged instance's other dependencies and let their providers
-            // plan again. Keeping the flag might delete an object unnecessarily, and merely
-            // clearing it would delete a dependency that is still in use.
+            // A dependent's `cascade_replace` flag does not record which dependency's replacement
+            // set it. Keeping the flag might delete the dependent unnecessarily. Just clearing it
+            // could let another replacement delete a dependency that is still in use. So clear the
+            // flag, undo those other replacements too, and let their providers plan again.
             pending.extend(self.cancel_cascade(deposed));
         }
         true
@@ -97,8 +99,8 @@ impl ApplyContext<'_> {
         self.emit_instance(deposed, EventKind::Restored, Message::InstanceReused);
     }
 
-    /// Clears the delete-before-create flag on all deposed instances, since no replacement is
-    /// pending.
+    /// Makes the resource's replaced (deposed) instances follow the normal deletion order again.
+    /// Used when no new object is waiting for them to be deleted first.
     fn clear_delete_first(&mut self, id: ResourceId) {
         let deposed: Vec<InstanceId> = self.state.resource(id).deposed().collect();
         for instance in deposed {
@@ -124,13 +126,14 @@ impl ApplyContext<'_> {
         }
         let is_due =
             |current: &_| is_type_change_due(self.state, id) && may_replace(self.state, *current);
-        // While loading, the instance may be part of a cascade that is not computed yet.
+        // Start no replacement while the state is being loaded. The instance may have to be
+        // replaced together with a dependency, and that has not been computed yet.
         let Some(current) = resource.current.filter(|it| !self.loading && is_due(it)) else {
             return false;
         };
         let row = &self.state.instance(current).row;
-        // The two providers do not know how each other's objects are named, so assume that the
-        // names may clash, unless one of the types has no external object.
+        // The providers of the old and new type cannot compare their objects' names. So assume that
+        // the objects may share a name, unless one of the types has no external object.
         let is_external = |traits: TypeTraits| !traits.derived_id;
         let may_share_name = is_external(row.traits) && is_external(resource.traits());
         self.replace(id, Message::TypeChanged, may_share_name);
@@ -138,9 +141,12 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Makes the next create wait for the deposed instances of the desired type, unless the policy
-    /// is `create_first`. Such an instance remains if the type changes back before an earlier
-    /// replacement has finished, and its object may hold the name that the new object needs.
+    /// Deletes old objects of the desired type before the next create, unless the policy is
+    /// `create_first`.
+    ///
+    /// Such an object exists if the type changes from A to B and back to A before the first
+    /// replacement has finished. The old object of type A may have the name that the new object
+    /// needs.
     fn delete_same_type_first(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let policy = resource.policy().map(|policy| policy.replacement);

@@ -111,8 +111,9 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
     instance.cascade_delete
         || match state.resource(instance.row.resource).definition() {
-            // The engine declines a first delete attempt that it has not started yet, so the
-            // dependents must stay attached.
+            // The resource is declared. If its first delete was assigned but has not started, the
+            // engine will decline the call and the object survives. So do not let such a delete
+            // detach the dependents.
             Some(_) => {
                 instance.row.may_delete_before_create() && !instance.row.is_delete_revocable()
             }
@@ -120,11 +121,12 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
         }
 }
 
-/// Returns whether this dependent delays the deletion of an instance that is deleted before its
-/// replacement.
+/// Returns whether a delete-first replacement must wait for the dependent `requirer` before
+/// deleting the old object.
 ///
-/// That is the case if the dependent is busy, `Unknown` or about to be deleted. A dependent that is
-/// part of a cascading delete keeps blocking even if its delete has failed or is held.
+/// The replacement waits if the dependent has a running action, is `Unknown`, or is about to be
+/// deleted. If the dependent is part of the cascading delete, the wait continues even when its
+/// deletion has failed or needs approval.
 fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
     let instance = state.instance(requirer);
     instance.cascade_delete
@@ -139,7 +141,8 @@ fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
 fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
     let row = &state.resource(id).row;
     if state.stack(row.stack).abandons(&row.name) {
-        // Dependents are abandoned too, so the order does not matter.
+        // Abandoning a stack leaves all its objects in place, so an instance need not wait for its
+        // dependents to be removed first.
         let is_abandoned =
             |id: &InstanceId| state.instance(*id).row.is_present() && !state.wanted(*id);
         return state.instances_of(id).find(is_abandoned);
@@ -162,11 +165,11 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
 }
 
 impl ApplyContext<'_> {
-    /// Removes the next retained instance from the state, leaving its object in place. Returns
-    /// `false` if no such instance is ready.
+    /// Removes one instance whose object is to be left in place, as with `deletion_policy: retain`,
+    /// from the state. Returns `false` if no such instance is ready.
     ///
-    /// This must run after all other rules, because the removal is irreversible and the deletion
-    /// order is not known until then.
+    /// Call this only after all other rules have run. They determine which deletions must come
+    /// first, and the removal cannot be undone.
     pub(crate) fn retain_next(&mut self) -> bool {
         while let Some(id) = self.retaining.pop_first() {
             if !self.state.resources.contains_key(&id) {
@@ -190,7 +193,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Queues the resource for `retain_next` if it has an instance to retain.
+    /// If the resource has an instance to remove from the state without deleting its object, queues
+    /// the resource for `retain_next`.
     pub(crate) fn queue_retention(&mut self, id: ResourceId) {
         if instance_to_retain(self.state, id).is_some() {
             self.retaining.insert(id);

@@ -10,8 +10,9 @@ use crate::state::State;
 
 /// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
 ///
-/// The drift of an instance that the stack's last plan skipped is only reported, because a repair
-/// would also write inputs that no plan has shown.
+/// If the stack's last plan left the instance out, the policy is always `Report`. A repair would
+/// also apply the latest values of the instance's dependencies, which no user has reviewed in a
+/// plan.
 pub(crate) fn drift_policy(state: &State, id: InstanceId) -> DriftPolicy {
     let resource = state.resource(state.instance(id).row.resource);
     let plan = state.stack(resource.row.stack).row.consent.plan.as_ref();
@@ -79,8 +80,8 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Records the drift in the instance's state, which causes the convergence rules to repair the
-    /// object.
+    /// Starts repairing drift. This only changes the instance's recorded state to reflect the
+    /// drift. The convergence rules then see the difference and schedule the repair.
     pub(crate) fn repair_drift(&mut self, id: InstanceId, drift: ReportedDrift) {
         self.track_drift(id, false);
         self.release_hold(id);

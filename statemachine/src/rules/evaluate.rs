@@ -58,7 +58,8 @@ impl ApplyContext<'_> {
             "what is not desired requires nothing"
         );
         self.clear_retry_state(RetrySubject::Resource(id));
-        // Drop the pending unsettle notification, since no dependents remain.
+        // The resource may still be recorded as notifying its dependents. It has none left, so this
+        // call only clears that record.
         self.flush_unsettle_notifications(id);
         let resource = self
             .state

@@ -57,8 +57,8 @@ impl ApplyContext<'_> {
             .map_or(0, |retry_state| retry_state.attempts)
             .saturating_add(1);
         let settings = &self.state.cluster.settings;
-        // A stack without a name exists only for cleanup. Never mark its work as failed, because an
-        // operator could not refer to the stack to request a retry.
+        // Never mark work as failed in a deleted stack that was recreated only to clean up stray
+        // objects. Such a stack has no name, so an operator could not request a retry.
         let max_attempts = attempt_limit(settings, failure.class);
         let failed = (attempts >= max_attempts || failed_before) && self.stack_owns_name(subject);
         let mut wait_ms = back_off_ms(settings, attempts).max(failure.retry_after_ms.unwrap_or(0));
@@ -103,8 +103,9 @@ impl ApplyContext<'_> {
         failed
     }
 
-    /// Schedules the next call of a pending action. The attempt count is reset, so that occasional
-    /// errors during days of polling do not add up to a failure.
+    /// Schedules the next provider call for an action that is polling an external condition. Resets
+    /// the attempt count, so that occasional errors during days of polling do not add up to a
+    /// failure.
     fn schedule_poll(&mut self, subject: RetrySubject, poll: FailedAttempt) {
         let wait_ms = poll.retry_after_ms.unwrap_or(0).max(MIN_POLL_INTERVAL_MS);
         let row = RetryRow {
@@ -115,7 +116,8 @@ impl ApplyContext<'_> {
             holder: None,
             message: self.encode(EventKind::Failed, &poll.message).into(),
         };
-        // An event for every poll would displace the stack's history.
+        // Emit an event only for the first poll, or the first after an error. An event for every
+        // poll would push all other events out of the stack's history.
         if self
             .retry_state_of(subject)
             .is_none_or(|before| before.attempts > 0)
@@ -144,7 +146,8 @@ impl ApplyContext<'_> {
         self.set_retry_state(RetrySubject::Resource(id), row);
     }
 
-    /// Returns the action to show to users in a failure event.
+    /// Returns whether the event for a failure of `subject` should describe a failed create, update
+    /// or delete.
     fn attempted_action(&self, subject: RetrySubject) -> StackAction {
         let current = match subject {
             RetrySubject::Instance(id) if !self.state.wanted(id) => return StackAction::Delete,
@@ -281,7 +284,8 @@ impl ApplyContext<'_> {
         let is_drift_repair = row.settled_revision == row.revision;
         let stop = match row.options.on_failure {
             OnFailure::Continue => return,
-            // A failed drift repair must not block the repair of other resources.
+            // Do not halt the stack for a failed drift repair, because that would block the repair
+            // of all other resources.
             OnFailure::Halt if is_drift_repair && self.state.has(Feature::RetryAfterFailure) => {
                 return;
             }

@@ -21,11 +21,13 @@ impl ApplyContext<'_> {
         let (owner, definition, traits) = (row.resource, row.definition, row.traits);
         let resource = self.state.resource(owner);
         let desired = resource.definition();
-        // An instance deleted by a cascade is usually recreated from the same definition and needs
-        // no fallback.
+        // An instance that is deleted only because a dependency is replaced is usually recreated
+        // from the same definition. Falling back to the old definition helps only if the definition
+        // has changed too.
         let is_changed_by_cascade =
             instance.cascade_delete && !resource.settled && desired != Some(definition);
-        // No plan shows a fallback.
+        // Never fall back in a stack whose plans list explicit actions, because recreating the old
+        // object would be an action that no plan has shown.
         let follows_plans = self
             .state
             .stack(resource.row.stack)
@@ -47,8 +49,9 @@ impl ApplyContext<'_> {
             };
             self.set_predecessor(owner, Some(predecessor));
             if is_changed_by_cascade {
-                // Any earlier failures occurred with the old dependency. Reset them, so that the
-                // new dependency is tried before falling back.
+                // Earlier failures happened before the dependency was replaced. Reset them, so that
+                // the desired definition is tried with the new dependency before the resource falls
+                // back to its old definition.
                 self.clear_retry_state(RetrySubject::Resource(owner));
             }
         }
@@ -72,8 +75,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Falls back to the previous definition if the replacement has failed. Returns `true` if the
-    /// resource must be re-evaluated.
+    /// If a replacement deleted the old object and then failed to create the new object, starts
+    /// recreating the object from its previous definition. Returns `true` if the resource must be
+    /// re-evaluated.
     pub(crate) fn start_fallback(&mut self, id: ResourceId) -> bool {
         let Some(previous) = pending_fallback(self.state, id) else {
             return false;
@@ -97,13 +101,15 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Ends any fallback, so that the desired definition is attempted again.
+    /// If a failed replacement made the resource fall back to its previous definition, makes the
+    /// resource try the desired definition again. `desired` says whether the resource is still
+    /// declared.
     pub(crate) fn end_fallback(&mut self, id: ResourceId, desired: bool) {
         let Some(previous) = self.state.resource(id).row.predecessor.as_deref() else {
             return;
         };
-        // Keep the previous definition available as a fallback until the resource settles with
-        // another definition.
+        // The next attempt may fail too, so keep the previous definition to fall back to. It is
+        // dropped once the resource settles with another definition.
         let predecessor = desired.then(|| Predecessor {
             failure: None,
             fallback_after: None,
@@ -113,8 +119,9 @@ impl ApplyContext<'_> {
         self.set_predecessor(id, predecessor);
     }
 
-    /// Discards the replacement decision when an operator retries a failed resource. The provider
-    /// then decides again whether to replace the old instance, and in which order.
+    /// When an operator retries a failed resource, discards the provider's earlier decision that a
+    /// replacement is needed. The provider then decides again whether to replace the object, and
+    /// whether to delete the old object first.
     pub(crate) fn replan_replacement(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         if self.state.has(Feature::ReplanReplacementOnRetry)
@@ -128,8 +135,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Sets the resource's predecessor, and updates the stack's fallback set and the definition
-    /// reference counts.
+    /// Sets or clears the record of the instance that a delete-first replacement has deleted. Keeps
+    /// `Stack::fallbacks` and the reference count of the old definition in sync.
     pub(crate) fn set_predecessor(&mut self, id: ResourceId, predecessor: Option<Predecessor>) {
         let after = predecessor.map(Box::new);
         let resource = self.state.resource_mut(id);
@@ -165,7 +172,8 @@ impl ApplyContext<'_> {
             return;
         };
         let row = &self.state.instance(current).row;
-        // If the id is the object's name, different ids always mean different objects.
+        // No probe is needed if physical ids are names and the two ids differ, because the deletion
+        // cannot have hit the new object.
         let is_distinct = row.traits.id_is_name && row.physical_id.as_ref() != deleted;
         if self.state.has(Feature::ProbeAfterReplacement)
             && self.state.wanted(current)
@@ -179,8 +187,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns the predecessor to fall back to, if the replacement has failed and the resource has no
-/// object.
+/// If a delete-first replacement has failed and left the resource without an object, returns the
+/// record of the deleted instance, from whose definition the object can be recreated.
 fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     let resource = state.resource(id);
     let previous = resource.row.predecessor.as_deref()?;
@@ -188,14 +196,16 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     let has_no_object = state
         .instances_of(id)
         .all(|instance| state.instance(instance).row.is_absent());
-    // Fall back even if the stack is stopped. No action can start in the meantime, and resuming the
-    // stack does not re-evaluate this resource.
+    // Deliberately ignore whether the stack is stopped. Falling back now is harmless, because a
+    // stopped stack starts no action. It cannot be left for later, because resuming the stack does
+    // not re-evaluate this resource.
     let is_pending = retry_state.failed && previous.fallback_after.is_none() && has_no_object;
     is_pending.then(|| previous.clone())
 }
 
-/// Returns whether the resource still depends on everything that its previous definition
-/// references. Otherwise, a fallback could run in the wrong order.
+/// Returns whether every resource that the `previous` definition references is still a dependency
+/// of resource `id`. If not, recreating the object from that definition could start before a
+/// referenced resource is ready.
 fn references_are_dependencies(state: &State, id: ResourceId, previous: &Predecessor) -> bool {
     let mut missing = state.referenced_names(std::iter::once(previous.definition));
     for required in &state.resource(id).row.requires {

@@ -45,14 +45,17 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
 }
 
 impl ApplyContext<'_> {
-    /// Holds a replacement that the provider requires for the desired `fingerprint`.
+    /// Makes a replacement wait for an operator's approval. `fingerprint` identifies the desired
+    /// state for which the provider requested the replacement.
     pub(crate) fn hold_replacement(&mut self, id: InstanceId, fingerprint: Digest, reason: Text) {
         let hold = Box::new(Hold::Replacement {
             fingerprint,
             reason,
         });
         if self.state.instance(id).row.is_repair_held() {
-            // The provider has just found the object. Without its hold, the drift would be repaired.
+            // The new hold overwrites the hold on the drift repair, which would let that repair run
+            // without approval. Discard the recorded drift, since the provider has just found the
+            // object.
             self.edit_metadata(id, |row| row.drift = None);
             self.track_drift(id, false);
         }
@@ -83,17 +86,19 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Releases a hold when the operator retries the resource or resubmits the stack. Objects that
-    /// vanished together stay held, because a routine submission does not confirm that they are
-    /// gone.
+    /// Lets an action that waits for approval be attempted again, after the operator retries the
+    /// resource or resubmits the stack.
+    ///
+    /// If many objects vanished at once, recreating them still needs approval. A routine submission
+    /// does not confirm that they are really gone.
     pub(crate) fn retry_held(&mut self, id: InstanceId) {
         if self.is_retryable(id) {
             self.release_hold(id);
         }
     }
 
-    /// Retries up to `limit` held actions of a stack. Returns how many were retried, and whether
-    /// any remain.
+    /// Lets up to `limit` of the stack's actions that wait for approval be attempted again. Returns
+    /// how many were released, and whether more can be released.
     pub(crate) fn retry_held_batch(&mut self, stack: StackId, limit: usize) -> (usize, bool) {
         let held = self.state.stack(stack).held.iter().copied();
         let mut retryable = held.filter(|id| self.is_retryable(*id));
@@ -117,7 +122,8 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|owner| self.enqueue(owner));
     }
 
-    /// Releases a held replacement if the desired state has changed since the provider's decision.
+    /// Drops a replacement that is waiting for approval if the desired state has changed since the
+    /// provider requested it. The new desired state may not need a replacement.
     pub(crate) fn release_outdated_hold(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let Some(current) = resource.current.filter(|_| !self.loading) else {
@@ -132,7 +138,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Updates the stack's set of held instances, and emits an event for a new hold.
+    /// Updates whether the instance is listed in its stack as waiting for approval. Emits an
+    /// `ApprovalRequired` event when the wait begins.
     pub(crate) fn update_held(&mut self, id: InstanceId) {
         let reason = hold_reason(self.state, id);
         let owner = self.state.instance(id).row.resource;

@@ -17,7 +17,8 @@ use crate::rules::Readiness;
 use crate::rules::delete::delete_readiness;
 use crate::state::State;
 
-/// If the resource is paused at a hook, returns a `Readiness` that blocks it indefinitely.
+/// If the resource is paused at a hook, returns a `Readiness` that postpones `action` indefinitely.
+/// A delete also waits for the `pre-update` hook of an enclosing group or nested template.
 pub(crate) fn hook_readiness(state: &State, id: ResourceId, action: Action) -> Option<Readiness> {
     let own = state.resource(id).row.hooks.as_deref();
     let hook = own.and_then(|hooks| hooks.waiting_at).or_else(|| {
@@ -45,7 +46,9 @@ fn reached_hook(state: &State, id: ResourceId) -> Option<Hook> {
         return None;
     }
     if is_gate(state, id) {
-        // A new gate of an existing composite waits at `pre-update`.
+        // A `//hooks` placeholder can be new although its group or nested template already exists.
+        // Its own state therefore does not say which hook applies, so use whichever hook is
+        // pending.
         return if_pending(Hook::PreCreate).or(if_pending(Hook::PreUpdate));
     }
     let Some(current) = resource.current else {
@@ -60,7 +63,8 @@ fn reached_hook(state: &State, id: ResourceId) -> Option<Hook> {
 }
 
 impl ApplyContext<'_> {
-    /// Re-arms the hooks of all resources after a user submits the stack.
+    /// Called when a user submits the stack. Makes the hooks of all resources pending again, even
+    /// if an operator cleared them during an earlier change.
     pub(crate) fn arm_all_hooks(&mut self, stack: StackId, consent: ConsentScope) {
         let hooked: Vec<ResourceId> = self.state.stack(stack).hooked.iter().copied().collect();
         hooked
@@ -68,7 +72,8 @@ impl ApplyContext<'_> {
             .for_each(|id| self.arm_hooks(id, consent));
     }
 
-    /// Arms the hooks that the resource can still reach.
+    /// Makes the resource's hooks pending for a new change. Omits the create hooks if the object
+    /// already exists, and the update hooks otherwise.
     pub(crate) fn arm_hooks(&mut self, id: ResourceId, consent: ConsentScope) {
         let resource = self.state.resource(id);
         let hooks = resource.policy().map(|policy| policy.hooks);
@@ -89,7 +94,9 @@ impl ApplyContext<'_> {
         self.set_hooks(id, pending, None);
         self.wake_removed_contents(id);
         if has_contents && pending.contains(Hook::PostUpdate) {
-            // The contents may change even if the placeholder does not.
+            // Force an update of the group's or nested template's placeholder, so that it reaches
+            // its `post-update` hook. The resources inside may change even if the placeholder does
+            // not.
             self.force_update(id);
         }
         if pending.contains(Hook::PreUpdate) {
@@ -97,7 +104,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Re-evaluates the removed resources whose deletion `id` can delay, if `id` is a gate.
+    /// If `id` is the `//hooks` placeholder of a group or nested template, re-evaluates the
+    /// resources that were removed from inside it. Their deletion waits for the placeholder's
+    /// `pre-update` hook.
     fn wake_removed_contents(&mut self, id: ResourceId) {
         if is_gate(self.state, id) {
             let is_removed = |id: &ResourceId| self.state.resource(*id).definition().is_none();
@@ -119,7 +128,9 @@ impl ApplyContext<'_> {
         match resource.definition() {
             None => {}
             Some(_) if !read_only => self.record_revision_cause(id, consent),
-            // Unless an update is already due, a new result comes from outside the submission.
+            // The read-only resource is otherwise up to date. If reading it again gives a different
+            // result, the external data has changed, so treat that as drift and not as part of the
+            // submission.
             Some(desired) if desired == row.definition && row.fingerprint.is_some() => {
                 self.record_drift(id)
             }
@@ -136,7 +147,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Pauses the resource if it has reached an armed pre-action hook.
+    /// Pauses the resource if its next action has a `pre-*` hook that an operator has not cleared
+    /// yet.
     pub(crate) fn reach_hook(&mut self, id: ResourceId) {
         if !self.loading
             && let Some(hook) = reached_hook(self.state, id)
@@ -145,11 +157,13 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Pauses the resource after a successful action if `hook` is armed. Returns `true` if the
-    /// resource was paused.
+    /// Called after a successful action. If the post-action `hook` is set and has not been cleared
+    /// yet, pauses the resource there and returns `true`.
     pub(crate) fn reach_hook_after(&mut self, id: ResourceId, hook: Hook) -> bool {
         let pending = self.pending_hooks(id);
-        // Creating the placeholder of an existing composite completes an update of the composite.
+        // Adding a hook to an existing group or nested template creates its placeholder resource.
+        // For the group as a whole that is an update, so pause at `post-update` instead of
+        // `post-create`.
         let ends_update = hook == Hook::PostCreate
             && pending.contains(Hook::PostUpdate)
             && contents(self.state, id).next().is_some();
@@ -202,7 +216,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Disarms all hooks of a settled resource except the delete hooks.
+    /// Discards the pending create and update hooks of a resource that has settled. Its delete
+    /// hooks stay pending.
     pub(crate) fn disarm_non_delete_hooks(&mut self, id: ResourceId) {
         let pending = self.pending_hooks(id);
         let delete_hooks = [Hook::PreDelete, Hook::PostDelete];

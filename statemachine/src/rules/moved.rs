@@ -55,7 +55,8 @@ pub(crate) fn move_targets(state: &State, id: ResourceId) -> impl Iterator<Item 
     let row = &state.resource(id).row;
     let moved = &state.stack(row.stack).moved;
     let bound = |target| (row.name.clone(), ResourceId(target));
-    // Cloning the name costs a cache miss, and most stacks declare no renames.
+    // Fast path for the common case of a stack without renames. Building the range bounds clones
+    // the name, which costs a cache miss.
     let targets = match moved.is_empty() {
         true => Default::default(),
         false => moved.range(bound(0)..=bound(u64::MAX)),
@@ -70,8 +71,8 @@ fn move_source(state: &State, id: ResourceId) -> Option<ResourceId> {
     names.get(resource.moved_from()?).copied()
 }
 
-/// Returns an instance of `from` that `to` can reuse. This requires that `from` is no longer
-/// desired, and that `to` is desired, has the same type and has no object yet.
+/// Returns an instance that can be carried over when resource `from` is renamed to `to`. `from`
+/// must be gone from the template. `to` must be declared with the same type and have no object yet.
 fn movable_instance(state: &State, from: ResourceId, to: ResourceId) -> Option<InstanceId> {
     let (old, new) = (state.resource(from), state.resource(to));
     let definition = new.definition()?;

@@ -37,7 +37,8 @@ impl ApplyContext<'_> {
             .retry_state
             .as_ref()
             .is_some_and(|retry_state| retry_state.failed);
-        // A dependency has changed, which may have fixed the cause of the failure.
+        // Retry a failed dependent without waiting for its backoff, because the change to its
+        // dependency may have fixed the cause.
         if failed && !self.loading && self.state.has(Feature::RetryAfterFailure) {
             self.clear_retry_state(RetrySubject::Resource(dependent));
         }
@@ -51,8 +52,8 @@ impl ApplyContext<'_> {
             return false;
         };
         let Some(through) = self.state.notified.get(&id).copied() else {
-            // Either the resource is no longer settled, or it was listed twice and its dependents
-            // have already been notified.
+            // Drop a stale list entry. Either the resource is no longer settled, or it was listed
+            // twice and its dependents have already been notified.
             self.settling.pop();
             return true;
         };
@@ -69,8 +70,9 @@ impl ApplyContext<'_> {
                 self.state.notified.insert(id, dependent);
             }
             _ => {
-                // Pop the resource before its last notification pushes more work, so that the list
-                // stays short on a long dependency chain.
+                // This is the last dependent. Pop the resource now, because notifying the dependent
+                // may push another entry on top. Otherwise `settling` would grow with the length of
+                // a dependency chain.
                 self.state.notified.remove(&id);
                 self.settling.pop();
             }
@@ -82,8 +84,8 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Cancels the pending notifications of a resource that is no longer settled. Returns the
-    /// highest dependent id that was already notified.
+    /// Stops telling dependents that the resource has settled, because it is unsettled again.
+    /// Returns the id of the last dependent already told, or `ALL` if every dependent was told.
     pub(crate) fn cancel_notifications(&mut self, id: ResourceId) -> ResourceId {
         match self.state.notified.remove(&id) {
             Some(through) => {

@@ -31,14 +31,16 @@ fn stack_of(state: &State, id: ResourceId) -> &Stack {
     state.stack(state.resource(id).row.stack)
 }
 
-/// Returns the position of the step that deletes the instance, and whether that step deletes first.
+/// Finds the step of the stack's plan that deletes the instance. Returns the step's index, and
+/// `true` if the step is a `DeleteFirst`.
 fn deletion_step(state: &State, id: InstanceId) -> Option<(usize, bool)> {
     let stack = stack_of(state, state.instance(id).row.resource);
     let step = *stack.order.instances.get(&id)?;
     Some((step, stack.row.planned_steps()[step].deletes_first()))
 }
 
-/// Returns whether the plan deletes the instance without waiting for any create or update.
+/// Returns whether the instance is due for deletion in a `DeleteFirst` step of the stack's plan.
+/// Such a deletion does not wait for any create or update.
 pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let is_replaced = || {
@@ -51,7 +53,8 @@ pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
         && !is_never_deleted(state, id)
 }
 
-/// Returns the name of the first resource that `step` waits for.
+/// Returns the name of a resource whose unfinished action, in an earlier plan step, keeps `step`
+/// from starting.
 fn blocker(state: &State, stack: &Stack, step: usize) -> Option<Text> {
     let resource = match stack.order.blocker(step)? {
         Work::Apply(id) => id,
@@ -70,11 +73,13 @@ pub(crate) fn delete_order_wait(state: &State, id: InstanceId) -> Option<WaitRea
     blocker(state, stack, step).map(|first| WaitReason::StillRequired { first })
 }
 
-/// Returns the reason why the plan's order delays the create or update of a resource, if any.
+/// Returns a wait reason if the resource's create or update must wait for an earlier step of the
+/// stack's applied plan.
 pub(crate) fn apply_order_wait(state: &State, id: ResourceId) -> Option<WaitReason> {
     let (resource, stack) = (state.resource(id), stack_of(state, id));
     let step = *stack.order.resources.get(&resource.row.name)?;
-    // A deletion may be waiting for the result of a lost create, which is about to be repeated.
+    // Never delay the retry of a create whose outcome is unknown. A deletion in an earlier step may
+    // itself be waiting for that outcome, which would deadlock.
     let is_unknown = |current| state.instance(current).row.is_unknown();
     if resource.current.is_some_and(is_unknown) {
         return None;
@@ -82,8 +87,11 @@ pub(crate) fn apply_order_wait(state: &State, id: ResourceId) -> Option<WaitReas
     blocker(state, stack, step).map(|first| WaitReason::Requires { first, count: 1 })
 }
 
-/// Removes the deletions that come later than the deletion of a direct or indirect dependency in
-/// the same phase. The dependency would wait for such a deletion, and vice versa.
+/// Prevents a deadlock in the plan's order. If a step deletes an instance and a later step deletes
+/// a direct or indirect dependent, each deletion would wait for the other. The dependent is then
+/// removed from its step.
+///
+/// Examines the `DeleteFirst` steps if `is_first` is set, and otherwise the `DeleteLast` steps.
 fn drop_late_dependents(state: &State, steps: &mut [PlannedStep], is_first: bool) {
     let mut visited = BTreeSet::new();
     for step in steps {
@@ -103,7 +111,8 @@ fn drop_late_dependents(state: &State, steps: &mut [PlannedStep], is_first: bool
 }
 
 impl ApplyContext<'_> {
-    /// Replaces the stack's plan, and re-evaluates the resources that either plan mentions.
+    /// Stores the step order and the skipped instances of a newly applied plan. Re-evaluates the
+    /// resources that appear in the new plan or in the previous plan.
     pub(crate) fn set_plan(&mut self, id: StackId, order: &[PlannedStep], skip: &[InstanceId]) {
         let mut skipped = skip.to_vec();
         skipped.retain(|instance| self.belongs_to(*instance, id));
@@ -129,7 +138,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Discards the plan's order, because a change without a plan has superseded the order.
+    /// Discards the step order of the stack's last plan. Called for a newer change without a plan,
+    /// to which that order does not apply.
     pub(crate) fn cancel_order(&mut self, id: StackId) {
         let plan = self.state.stack(id).row.consent.plan.clone();
         if let Some(plan) = plan.filter(|plan| !plan.order.is_empty()) {
@@ -137,7 +147,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Discards the order of a converged stack, in which no action waits for a step.
+    /// Discards the step order of the last plan once the stack has converged. No action is waiting
+    /// for a step by then, so nothing needs re-evaluating.
     pub(crate) fn expire_order(&mut self, id: StackId) {
         if !self.state.stack(id).row.planned_steps().is_empty() {
             self.state.stack_mut(id).order = OrderIndex::default();
@@ -193,7 +204,8 @@ impl ApplyContext<'_> {
         self.wake_steps(stack, changed);
     }
 
-    /// Records whether later steps must wait for the resource to settle.
+    /// Updates the progress of the plan step that creates or updates this resource. Until the
+    /// resource settles, the steps that come after that step must wait.
     pub(crate) fn update_apply_step(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let order = &stack_of(self.state, id).order;
@@ -203,7 +215,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Records whether later steps must wait for the deletion of the instance.
+    /// Updates the progress of the plan step that deletes this instance. While the deletion is
+    /// pending, the steps that come after that step must wait.
     pub(crate) fn update_deletion_step(&mut self, id: InstanceId) {
         let Some((step, is_first)) = deletion_step(self.state, id) else {
             return;
@@ -215,7 +228,8 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         self.set_pending(owner, step, Work::Delete(id), is_pending);
         let resource = self.state.resource(owner);
-        // A queued change may still remove the resource.
+        // An instance that has settled will not be deleted, so take it out of the step. Wait until
+        // no change is queued, because a queued change may still remove the resource.
         let is_final = !self.loading && !stack_of(self.state, owner).has_pending_changes();
         if is_final && resource.settled && resource.current == Some(id) {
             self.remove_from_step(resource.row.stack, step, id);
@@ -232,7 +246,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Releases the steps that wait for an instance that is about to be removed from the state.
+    /// Marks the instance's deletion as done in the stack's plan, so that later steps stop waiting
+    /// for it. Called just before the instance is removed from the state.
     pub(crate) fn finish_deletion_step(&mut self, id: InstanceId) {
         if let Some((step, _)) = deletion_step(self.state, id) {
             let owner = self.state.instance(id).row.resource;

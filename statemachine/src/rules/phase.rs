@@ -31,8 +31,9 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns whether the resource has failed and left an obsolete instance behind. Deleting that
-/// instance does not fix the failure.
+/// Returns whether the resource has failed and its current instance awaits deletion, as after a
+/// create that failed partway. The resource still counts as failed, because that deletion is only a
+/// cleanup.
 pub(crate) fn failed_with_leftover(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let failed = resource
@@ -46,8 +47,8 @@ pub(crate) fn failed_with_leftover(state: &State, id: ResourceId) -> bool {
     failed && leftover.is_some()
 }
 
-/// Returns whether the resource has fallen back to its previous definition, and its current
-/// instance has a known state and no running action.
+/// Returns whether the resource uses its previous definition after a failed replacement, and is
+/// idle: no action is running or has an unknown outcome.
 pub(crate) fn is_idle_in_fallback(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let is_busy = resource.current.is_some_and(|current| {
@@ -82,7 +83,8 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
         if ready(current.slot) || ready(resource.slot) {
             return Some(Phase::Ready);
         }
-        // A held replacement is reconsidered once the dependencies have settled.
+        // Show a replacement as waiting for approval only if the dependencies have settled. Until
+        // then, their values may change and make the replacement unnecessary.
         let is_held = |id| {
             (resource.unsettled == 0 || !state.wanted(id))
                 && hold_reason(state, id).is_some_and(|reason| reason.is_destructive())
@@ -103,7 +105,8 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
     if ready(resource.slot) {
         return Some(Phase::Ready);
     }
-    // A resource that waits for a dependency can have failed only in a probe.
+    // Skip the readiness check if possible. While a dependency is unsettled, only a probe can have
+    // failed, and only an `Unknown` instance is probed.
     let may_have_failed = resource.unsettled == 0 || current.is_some_and(|it| it.row.is_unknown());
     let failed = may_have_failed
         && matches!(

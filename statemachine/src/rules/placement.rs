@@ -93,7 +93,8 @@ pub(crate) fn check_placement(
         return Err(AssignRejection::WrongHost(host.clone()));
     }
     if bound {
-        // Labels only apply when choosing a host, and this instance already has a host.
+        // Skip the label check. Placement labels only guide the choice of a host, and this instance
+        // is already bound to a host.
         return Ok(());
     }
     let Some(policy) = state.resource(resource).policy() else {

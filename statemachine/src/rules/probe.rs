@@ -28,9 +28,9 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     if row.on_hold || !row.traits.can_probe {
         return Readiness::Blocked(WaitReason::OnHold(id));
     }
-    // Skip the probe if the create can simply be repeated with the same idempotency key. If the
-    // create is blocked, probe anyway, because other instances (such as one that is using the same
-    // name) may be waiting for the result.
+    // No probe is needed if the interrupted create can be repeated with the same idempotency key.
+    // But if that create cannot run now, probe anyway. Other instances, such as an instance with
+    // the same name, may be waiting to learn whether the object exists.
     let apply_failed = state
         .resource(row.resource)
         .retry_state
@@ -47,7 +47,8 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     let late_until_ms = late_effect_until(state, id);
     let retry_state = instance.retry_state.as_deref();
     if let Some(retry_state) = retry_state.filter(|retry_state| retry_state.failed) {
-        // Report the failure in preference to any other wait reason.
+        // The probe has used up its attempts. Give that failure as the wait reason, even if the
+        // probe also waits for a dependency or for an interrupted call.
         return match (retry_readiness(state, retry_state, Action::Probe), first) {
             (Readiness::Later(action, from_ms, reason), None) => {
                 Readiness::Later(action, late_until_ms.unwrap_or(0).max(from_ms), reason)
@@ -69,16 +70,17 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     }
 }
 
-/// Returns the time until which a lost call may still take effect, or `None` unless a probe has
-/// already found no object.
+/// If a probe has found no object, returns the time until which the interrupted call may still take
+/// effect. Otherwise returns `None`.
 pub(crate) fn late_effect_until(state: &State, id: InstanceId) -> Option<u64> {
     let row = &state.instance(id).row;
     let seen_absent = row.effect.as_ref().is_some_and(|effect| effect.seen_absent);
     row.effect_visible_from_ms().filter(|_| seen_absent)
 }
 
-/// Returns whether a dependency must be probed before its dependents, which need the result to
-/// compute their target fingerprints. Returns `false` if the dependency cannot be probed.
+/// Returns whether the dependency `required` is `Unknown` and must be probed before its dependents
+/// are. Probing a dependent needs the dependency's attribute values, to compute the expected state.
+/// Returns `false` if the dependency cannot be probed.
 fn must_probe_first(state: &State, required: InstanceId) -> bool {
     state.instances.get(&required).is_some_and(|instance| {
         instance.row.observed == ObservedState::Unknown
@@ -111,8 +113,9 @@ pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
         && effect.target_fingerprint == desired_fingerprint(state, row.resource)
 }
 
-/// Computes the target fingerprint of a lost action from the instance's dependencies. Returns
-/// `None` if the state of a dependency is not known.
+/// Computes the fingerprint that applying `definition` gives the instance, from the current values
+/// of its dependencies. Used to determine what an interrupted action was applying. Returns `None`
+/// if the state of a dependency is not known.
 pub(crate) fn compute_target_fingerprint(
     state: &State,
     id: InstanceId,

@@ -1,5 +1,8 @@
-//! Saves undelivered settle and unsettle notifications in the stack's row at the end of a log
-//! entry, and resumes them in later entries.
+//! Spreads the notification of dependents over several log entries.
+//!
+//! When a resource becomes settled or unsettled, its dependents must be notified, but each log
+//! entry may notify only a limited number. This module saves the progress in the stack's row and
+//! resumes from there in later entries.
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, StackId};
@@ -15,7 +18,8 @@ struct PendingNotifications {
 }
 
 impl ApplyContext<'_> {
-    /// Resumes a stack's saved notifications. Returns `true` if all were delivered.
+    /// Continues notifying the dependents of settled or unsettled resources, from where an earlier
+    /// log entry stopped. Returns `true` if no notifications remain in the stack.
     pub(crate) fn resume_notifications(&mut self, id: StackId) -> bool {
         let row = &self.state.stack(id).row;
         if row.unsettling.is_empty() && row.settling.is_empty() {
@@ -67,7 +71,8 @@ impl ApplyContext<'_> {
         Some(self.pending_for_stack(by_stack, stack))
     }
 
-    /// Returns the pending notifications of a stack, initialized from the stack's row.
+    /// Returns the entry for `stack` in `by_stack`. A new entry starts with the undelivered
+    /// notifications that earlier log entries saved in the stack's row.
     fn pending_for_stack<'r>(
         &self,
         by_stack: &'r mut BTreeMap<StackId, PendingNotifications>,

@@ -1,8 +1,9 @@
-//! Keeps the removed members of a group in service during a rolling update.
+//! Keeps a group's old members running until its rolling update has finished.
 //!
-//! A group that must keep its capacity declares a *marker* named `GROUP//rollout`, which depends on
-//! the members and has a new definition for each rolling update. Resources that are removed from
-//! the group are not deleted until the marker has been updated to that definition.
+//! A group that must keep its capacity declares an internal *marker* resource named
+//! `GROUP//rollout`. The marker depends on the members, and each rolling update changes its
+//! definition. The marker is therefore updated last, and members that were removed from the group
+//! are deleted only after that.
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Text};
@@ -11,10 +12,11 @@ use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
 use std::ops::Bound::Included;
 
-/// Suffix of a marker's name.
+/// Appended to a group's name to name the internal resource that tracks the group's rolling update.
 const MARKER_SUFFIX: &str = "//rollout";
 
-/// Returns whether a group around the resource is in an unfinished rolling update.
+/// Returns whether the resource is inside a group, at any depth, whose rolling update has not
+/// finished.
 pub(crate) fn awaits_enclosing_rollout(state: &State, id: ResourceId) -> bool {
     let row = &state.resource(id).row;
     if !state.has(Feature::RolloutsDelayDeletion) || row.name.contains("//") {
@@ -27,8 +29,11 @@ pub(crate) fn awaits_enclosing_rollout(state: &State, id: ResourceId) -> bool {
         .any(|marker| is_unfinished(state, *marker))
 }
 
-/// Returns whether the marker has yet to reach its definition. Whether the marker is settled does
-/// not matter, or a member that fails later would keep the group from shrinking.
+/// Returns whether a group's rolling update is unfinished, meaning that its marker has not been
+/// updated to the desired definition.
+///
+/// This deliberately ignores whether the marker is settled. A member that fails after the update
+/// unsettles the marker, and that must not keep the group from shrinking.
 fn is_unfinished(state: &State, marker: ResourceId) -> bool {
     let desired = desired_fingerprint(state, marker);
     let current = state.resource(marker).current;
@@ -36,7 +41,8 @@ fn is_unfinished(state: &State, marker: ResourceId) -> bool {
 }
 
 impl ApplyContext<'_> {
-    /// Re-evaluates the removed resources whose deletion `id` can delay, if `id` is a marker.
+    /// If `id` is a group's `//rollout` marker, re-evaluates the resources that were removed from
+    /// the group. Their deletion waits for the marker to be updated.
     pub(crate) fn wake_retired_members(&mut self, id: ResourceId) {
         let state = &*self.state;
         let row = &state.resource(id).row;

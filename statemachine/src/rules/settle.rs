@@ -17,7 +17,8 @@ impl ApplyContext<'_> {
             .as_ref()
             .is_some_and(|hooks| hooks.waiting_at.is_some());
         if resource.settled && !at_hook {
-            // The resource was resubmitted but needed no action.
+            // The resource was resubmitted but needs no action, so it will never reach its pending
+            // create and update hooks. Discard them.
             self.disarm_non_delete_hooks(id);
         }
         let resource = self.state.resource(id);
@@ -83,8 +84,9 @@ pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Diges
     ))
 }
 
-/// Returns whether a resource matches its desired state. Which instances it depends on is ignored
-/// here, and is recorded when the resource settles.
+/// Returns whether the resource's object is healthy, idle and up to date, and all dependencies are
+/// settled. The instance's `requires` list may be outdated. That does not matter here, because
+/// settling updates the list.
 fn matches_desired_state(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let Some(current) = resource.current else {
@@ -98,8 +100,9 @@ fn matches_desired_state(state: &State, id: ResourceId) -> bool {
         && has_desired_fingerprint(state, current)
 }
 
-/// Returns whether the instance was applied with its resource's definition and current inputs. The
-/// inputs do not count if the stack's last plan skipped the instance.
+/// Returns whether the instance is up to date with both its resource's definition and the values
+/// that the definition references. If the stack's last plan left the instance out, only the
+/// definition is compared.
 pub(crate) fn has_desired_fingerprint(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);

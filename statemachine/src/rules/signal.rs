@@ -1,8 +1,8 @@
 //! Handles actions that complete only after an external signal.
 //!
-//! The wait does not occupy an engine. Instead, an update is scheduled when a signal arrives or the
-//! wait times out, or a delete if a delete started the wait. This module does not interpret signal
-//! payloads.
+//! No engine is occupied during the wait. When a signal arrives or the wait times out, a new
+//! provider call is scheduled: a delete if the waiting action is a delete, and otherwise an update.
+//! This module does not interpret signal payloads.
 
 use crate::command::{ErrorClass, SignalWait, StackAction};
 use crate::context::ApplyContext;
@@ -34,14 +34,15 @@ fn has_new_signal(state: &State, awaits: &SignalWaitRow) -> bool {
     sources.any(|source| last(source) > awaits.processed_through)
 }
 
-/// Returns the wait that the instance's delete has started, if any.
+/// If the instance's delete is waiting for a signal, returns the state of that wait.
 pub(crate) fn delete_wait(state: &State, id: InstanceId) -> Option<&SignalWaitRow> {
     let awaits = state.instance(id).row.signal_wait.as_deref();
     awaits.filter(|awaits| awaits.action == Action::Delete)
 }
 
-/// Returns the readiness of a delete that is waiting for a signal. Returns `None` if the delete is
-/// not waiting, or has failed and has received no signal since.
+/// Returns when to call the provider again for a delete that is waiting for a signal: now if a
+/// signal has arrived, otherwise at the timeout. Returns `None` if the delete is not waiting, or if
+/// it has failed and no signal has arrived since.
 pub(crate) fn delete_signal_readiness(state: &State, id: InstanceId) -> Option<Readiness> {
     let awaits = delete_wait(state, id)?;
     if has_new_signal(state, awaits) {
@@ -53,8 +54,9 @@ pub(crate) fn delete_signal_readiness(state: &State, id: InstanceId) -> Option<R
     (!has_failed).then_some(Readiness::Later(Action::Delete, from_ms, reason))
 }
 
-/// Returns the readiness of a resource that is waiting for a signal, or `None` if the resource can
-/// proceed.
+/// If the resource is waiting for a signal, returns a `Readiness` that postpones its next update
+/// until the wait times out. Returns `None` if it is not waiting, a signal has arrived, or its
+/// desired state has changed.
 pub(crate) fn signal_readiness(state: &State, id: ResourceId) -> Option<Readiness> {
     let awaits = current_signal_wait(state, id)?;
     if is_signalled(state, id) || desired_fingerprint(state, id) != Some(awaits.fingerprint) {
@@ -91,8 +93,8 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|id| self.enqueue(id));
     }
 
-    /// Starts or continues waiting for a signal after an action. A continued wait keeps its
-    /// original deadline unless the fingerprint has changed.
+    /// Makes the instance wait for a signal after a create or update call. If the instance was
+    /// already waiting for the same desired state (`fingerprint`), the original deadline is kept.
     pub(crate) fn await_signal(
         &mut self,
         id: InstanceId,
@@ -123,7 +125,8 @@ impl ApplyContext<'_> {
         let awaits = SignalWaitRow {
             fingerprint,
             sources: self.signal_sources(id, assignment.definition, requested.reads_inbox),
-            // The action that starts a wait does not process any signals.
+            // The first call only starts the wait, so all signals remain unprocessed. A later call
+            // has processed the signals that arrived before its assignment.
             processed_through: before.as_ref().map_or(0, |_| assignment.token.0),
             until_ms,
             action: before.map_or(assignment.action, |before| before.action),
@@ -139,8 +142,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Starts or continues waiting for the signal that completes a delete. The timeout only
-    /// schedules the next provider call, which finds out whether the signal can still arrive.
+    /// Starts or continues waiting for the signal that completes a delete.
+    ///
+    /// A timeout does not fail the delete. It only triggers another provider call, which checks
+    /// whether the signal can still arrive.
     pub(crate) fn await_delete_signal(
         &mut self,
         id: InstanceId,
@@ -163,7 +168,8 @@ impl ApplyContext<'_> {
         self.clear_retry_state(RetrySubject::Instance(id));
     }
 
-    /// Ends the wait of a delete, so that a retry starts the delete from the beginning.
+    /// If the instance's delete is waiting for a signal, abandons that wait, so that a retry starts
+    /// the delete from the beginning.
     pub(crate) fn reset_delete_wait(&mut self, id: InstanceId) {
         if delete_wait(self.state, id).is_some() {
             self.set_signal_wait(id, None);

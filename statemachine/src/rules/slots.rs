@@ -18,7 +18,8 @@ use crate::state::schedule::ScheduleKey;
 use crate::state::work::Work;
 
 impl ApplyContext<'_> {
-    /// Updates the work list entries of a resource and its instances.
+    /// Recomputes which actions of the resource and its instances can start, and updates the
+    /// stack's lists of ready and scheduled work accordingly.
     pub(crate) fn update_slots(&mut self, id: ResourceId) {
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
@@ -152,8 +153,9 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns `Idle` without calling `readiness` if the action is known to be blocked. The work lists
-/// treat `Idle` and `Blocked` alike, and finding the blocker costs several cache misses.
+/// Calls `readiness`, or just returns `Idle` if the caller already knows that the action is
+/// blocked. This is an optimization: finding the exact blocker costs several cache misses, and
+/// neither `Idle` nor `Blocked` actions are scheduled.
 fn unless_blocked(is_blocked: bool, readiness: impl Fn() -> Readiness) -> Readiness {
     debug_assert!(!(is_blocked && is_schedulable(&readiness())));
     match is_blocked {

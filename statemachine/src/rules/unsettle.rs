@@ -32,7 +32,8 @@ use crate::id::ResourceId;
 use crate::state::phase::Phase;
 use crate::state::resource::DependentRange;
 
-/// The largest possible resource id, used as a cursor that covers all dependents.
+/// The largest possible resource id. As the upper bound of a range of dependents, this includes
+/// every dependent.
 pub(super) const ALL: ResourceId = ResourceId(u64::MAX);
 
 impl ApplyContext<'_> {
@@ -47,7 +48,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Starts notifying the dependents that currently see the resource as settled.
+    /// Starts notifying dependents that the resource is no longer settled. Skips dependents that
+    /// were never told that it had settled.
     fn begin_unsettling(&mut self, id: ResourceId) {
         let through = self.cancel_notifications(id);
         let span = DependentRange {
@@ -77,8 +79,8 @@ impl ApplyContext<'_> {
         (dependents.next(), dependents.next().is_some())
     }
 
-    /// Delivers the next unsettle notification. Returns `false` if no notifications remain or the
-    /// log entry has reached its limit.
+    /// Notifies one more dependent that its dependency is no longer settled. Returns `false` if no
+    /// dependents remain, or if this log entry has reached its limit on notifications.
     pub(crate) fn unsettle_next(&mut self) -> bool {
         let Some(id) = self.unsettling.last().copied() else {
             return false;
@@ -108,7 +110,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether the resource has no pending unsettle notifications.
+    /// Returns `false` while resource `id` is still notifying its dependents that it has become
+    /// unsettled.
     pub(crate) fn dependents_notified(&self, id: ResourceId) -> bool {
         !self.state.unsettling.contains_key(&id)
     }
@@ -129,8 +132,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Finishes a resource's unsettle notifications and re-evaluates the resources that were
-    /// waiting for them.
+    /// Called once all direct dependents know that resource `id` is unsettled. Re-evaluates the
+    /// resources that could not settle while notifications were pending.
     fn finish_unsettling(&mut self, id: ResourceId) {
         self.state.unsettling.remove(&id);
         let resource = self.state.resource(id);
@@ -146,8 +149,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Postpones settling a resource while its stack has pending unsettle notifications. Returns
-    /// `true` if postponed, in which case the resource is re-evaluated after the last notification.
+    /// Keeps a resource from settling while any resource of its stack is still notifying dependents
+    /// that it became unsettled. Returns `true` if the resource must wait. It is then re-evaluated
+    /// after the last notification.
     pub(crate) fn defer_settling(&mut self, id: ResourceId) -> bool {
         let stack = self.state.resource(id).row.stack;
         let stack = self.state.stack_mut(stack);

@@ -8,20 +8,23 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::ops::Bound::{self, Excluded, Included, Unbounded};
 
-/// Number of entries at which a run is split. Limits the entries that an insertion moves.
+/// The size at which a run (one sorted vector of the map) is split in two. This bounds the number
+/// of entries that an insertion must shift.
 const MAX_RUN_ENTRIES: usize = 64;
 
-/// Number of entries by which a full run grows. Doubling would waste as much space as a tree.
+/// How much capacity is added to a full vector of entries. The usual doubling would leave as much
+/// space unused as a `BTreeMap` does.
 const GROWTH_ENTRIES: usize = 8;
 
-/// Adjacent entries, sorted by key.
+/// A short vector that holds a contiguous key range of the map, sorted by key.
 type Run<K, V> = Vec<(K, V)>;
 
 #[derive(Clone)]
 pub(crate) struct DenseMap<K, V> {
-    /// Nonempty runs by inclusive upper bound. A bound remains after its own entry is removed.
+    /// Nonempty sorted vectors of entries, each keyed by an inclusive upper bound on its keys. The
+    /// bound does not change when the entry with that key is removed.
     runs: BTreeMap<K, Run<K, V>>,
-    /// The entries above the last bound.
+    /// The entries whose keys are greater than every key of `runs`.
     tail: Run<K, V>,
     len: usize,
 }
@@ -135,7 +138,8 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
     }
 }
 
-// Omits the division into runs, which depends on the order of insertion.
+// Prints only the entries, so that equal maps print identically. How the entries are divided into
+// vectors depends on the order of insertion.
 impl<K: Ord + Clone + fmt::Debug, V: fmt::Debug> fmt::Debug for DenseMap<K, V> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let entries = self.iter_from::<K>(Unbounded);
@@ -149,7 +153,8 @@ mod tests {
     use proptest::prelude::*;
 
     proptest! {
-        // Each step covers a span of keys, so that runs are split and emptied.
+        // Each step acts on a whole range of keys, so that the map's internal vectors fill up and
+        // split, or become empty.
         #[test]
         fn dense_map_behaves_like_btree_map(
             steps in prop::collection::vec((0..4u8, 0..400u32, 0..150u32, 1..3usize), 0..20),
@@ -177,7 +182,8 @@ mod tests {
 
     #[test]
     fn little_capacity_is_unused_in_any_insertion_order() {
-        // The factors give ascending, descending and scattered keys.
+        // Multiplying by these factors, with wrapping, inserts the keys in ascending, descending
+        // and pseudorandom order.
         for factor in [1, u64::MAX, 0x9e37_79b9_7f4a_7c15] {
             let mut map = DenseMap::default();
             for number in 0..10_000u64 {

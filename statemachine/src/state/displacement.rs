@@ -4,8 +4,8 @@ use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::state::State;
 
-/// Returns whether an instance could be deleted before its replacement, regardless of the current
-/// desired state.
+/// Returns whether the instance may have to be deleted without waiting for its dependents. Unlike
+/// `deletes_before_create`, this ignores whether the resource is currently declared.
 pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
     instance.cascade_delete
@@ -13,8 +13,11 @@ pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
         || name_claimant(state, id).is_some()
 }
 
-/// Returns the first resource in the same stack that is waiting for `holder` to release its name.
-/// Resources in other stacks are ignored, because the dependents of `holder` never wait for them.
+/// Returns the first resource in the same stack that cannot be created because the object of
+/// `holder` has the name that it needs.
+///
+/// Resources in other stacks are ignored. They cannot cause a deadlock, because the dependents of
+/// `holder` never wait for them.
 pub(crate) fn name_claimant(state: &State, holder: InstanceId) -> Option<ResourceId> {
     if state.blocked.is_empty() || !state.has(Feature::NeededNamesAreFreed) {
         return None;

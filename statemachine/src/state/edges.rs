@@ -95,7 +95,8 @@ impl<K: Key + Ord> EdgeIndex<K> {
     }
 }
 
-// Omits the representation of each set, which depends on the set's past size.
+// Prints only the edges, so that equal indexes print identically. Whether a set is stored as a list
+// or a tree depends on how large it once was.
 impl<K: Key + Ord + fmt::Debug> fmt::Debug for EdgeIndex<K> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_set().entries(self.iter()).finish()

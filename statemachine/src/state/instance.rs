@@ -11,16 +11,17 @@ pub(crate) struct Instance {
     pub(crate) row: InstanceRow,
     /// Number of dependents with an action in flight.
     pub(crate) busy_requirers: u32,
-    /// Set if the instance is part of a cascading delete: a dependency will be deleted before its
-    /// replacement, and this instance cannot be updated in place. Also set if the stack's plan
-    /// deletes the instance first.
+    /// Set if the instance must be deleted early, as part of a cascading delete. This happens when
+    /// a dependency is replaced delete-first and this instance cannot be updated in place. Also set
+    /// if a `DeleteFirst` step of the stack's plan deletes the instance.
     pub(crate) cascade_delete: bool,
     /// Set if the instance is included in its stack's count of obsolete instances.
     pub(crate) unwanted: bool,
     pub(crate) activity: Sparse<InstanceActivity>,
 }
 
-/// The fields of an [`Instance`] that are unset once its stack has converged.
+/// The fields of an [`Instance`] that are used only while work is pending. They are stored
+/// separately, so that an instance of a converged stack allocates nothing for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct InstanceActivity {
     /// The work list entry for the instance's probe or delete.
@@ -82,8 +83,9 @@ impl InstanceRow {
         self.is_delete_first() || (self.is_current() && (self.delete_begun || self.tainted))
     }
 
-    /// Returns whether the first delete attempt is in flight. The engine declines that attempt if
-    /// the resource becomes desired again before the call starts.
+    /// Returns whether the deletion may still be called off. This is the case while the first
+    /// delete attempt is assigned: if the resource is declared again before the call starts, the
+    /// engine declines the attempt.
     pub(crate) fn is_delete_revocable(&self) -> bool {
         let is_first = self.in_flight().is_some_and(|flight| flight.first_delete);
         is_first && self.is_current() && !self.tainted
@@ -99,8 +101,8 @@ impl InstanceRow {
         self.observed == ObservedState::Unknown && self.in_flight().is_none()
     }
 
-    /// Returns the only host that can determine the result of a lost call, if the call is pinned to
-    /// a host.
+    /// If the instance is `Unknown` and only the host that made the interrupted call can determine
+    /// its outcome, returns that host.
     pub fn pinned_host(&self) -> Option<&Text> {
         let effect = self.effect.as_deref().filter(|_| self.is_unknown());
         effect.and_then(|effect| effect.host.as_ref())
@@ -138,8 +140,9 @@ impl InstanceRow {
             && !self.tainted
     }
 
-    /// Returns whether a plan can put the instance back into use, although the rules would delete
-    /// the instance. See [`PlannedActions::restore`](crate::command::PlannedActions::restore).
+    /// Returns whether a plan can cancel the instance's deletion and put it back into use. This
+    /// covers existing objects that the convergence rules would never restore by themselves. See
+    /// [`PlannedActions::restore`](crate::command::PlannedActions::restore).
     pub fn is_restorable_by_plan(&self) -> bool {
         let is_first_attempt = self.in_flight().is_some_and(|flight| flight.first_delete);
         matches!(self.observed, ObservedState::Present { .. })
@@ -148,7 +151,8 @@ impl InstanceRow {
             && self.signal_wait.is_none()
     }
 
-    /// Returns the digest of the attribute `name`, or of the reference id if `name` is `None`.
+    /// Returns the digest of the attribute `name`. If `name` is `None`, returns the digest of the
+    /// value that `get_resource` yields.
     pub(crate) fn output(&self, name: Option<&Text>) -> Option<Digest> {
         self.outputs
             .iter()
@@ -206,7 +210,8 @@ impl LifecycleState {
         use Action::{Create, Delete, Probe, Update};
         use LifecycleState::{Absent, None, Present, Running, Unknown};
         let legal: &[LifecycleState] = match self {
-            // A new instance is either about to be created or an orphan from a late report.
+            // A new instance starts as `Absent` if its object is about to be created. The other
+            // states are for a stray object that a late report revealed.
             None => &[Absent, Present, Unknown],
             // The create is retried, a late report arrives, or the instance is forgotten.
             Absent => &[Running(Create), Present, Unknown, None],

@@ -8,14 +8,16 @@ use crate::row::{
     StagedRow,
 };
 
-/// A settled resource may take 700 bytes, including its name, outputs and index entries. Put a new
-/// field in the type's `Sparse` part, unless most resources set the field.
+/// The memory budget is 700 bytes per settled resource, including its name, outputs and index
+/// entries. If a new field makes this test fail, move the field to the type's `Sparse` part, unless
+/// most resources set the field.
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn per_resource_types_keep_their_size() {
     assert_eq!(size_of::<Option<Resource>>(), 200);
     assert_eq!(size_of::<Option<Instance>>(), 232);
-    // An update holds a staged item, and then an undo item, for each changed resource.
+    // These types also exist once per resource during a large update: a `StagedRow` until the
+    // change is applied, then the old `DesiredRow` for rollback.
     assert_eq!(size_of::<StagedRow>(), 120);
     assert_eq!(size_of::<DesiredRow>(), 104);
 }

@@ -64,11 +64,11 @@ pub(crate) struct State {
     /// Number of instances in the `Unknown` lifecycle state. When zero, `wake_unknown_requirers`
     /// skips its scan.
     pub(crate) unknown_instances: usize,
-    /// For each settled resource that is still notifying its dependents, the last dependent
-    /// notified.
+    /// Progress of telling dependents that a resource has settled. Maps the resource to the last
+    /// dependent notified, in id order. The entry is removed when all are notified.
     pub(crate) notified: BTreeMap<ResourceId, ResourceId>,
-    /// For each unsettled resource that is still notifying its dependents, the dependents that
-    /// remain.
+    /// Progress of telling dependents that a resource has become unsettled. Maps the resource to
+    /// the id range of the dependents that have not been notified yet.
     pub(crate) unsettling: BTreeMap<ResourceId, DependentRange>,
     pub(crate) catalogue: Catalogue,
     pub(crate) physical_ids: PhysicalIdIndex,
@@ -100,7 +100,8 @@ pub(crate) struct State {
     pub(crate) schedule: schedule::Schedule,
     /// Stacks with ready or scheduled work, by resource type.
     pub(crate) waiting: BTreeMap<Text, BTreeSet<StackId>>,
-    /// Stacks with queued work for `Advance` to process.
+    /// Stacks with work that did not fit into earlier log entries. `Advance` commands continue that
+    /// work.
     pub(crate) queues: BTreeSet<StackId>,
     /// Stacks with a running timeout.
     pub(crate) timed: BTreeSet<StackId>,
@@ -112,8 +113,8 @@ impl State {
         self.cluster.feature_level >= feature.since()
     }
 
-    /// Returns whether the stack is being suspended in steps and the last step is still to come.
-    /// Only the revision of the last step sets the `suspended` option.
+    /// Returns whether the stack is partway through being suspended. Suspending can take several
+    /// revisions, and only the last of them sets the `suspended` option.
     pub(crate) fn is_suspending(&self, stack: &Stack) -> bool {
         let action = stack.row.last_action.map(|last| last.action);
         action == Some(StackAction::Suspend)
@@ -121,13 +122,14 @@ impl State {
             && self.has(Feature::LifecycleDeployments)
     }
 
-    /// Returns whether a step of a suspension has finished, so that the leader must propose the
-    /// next step.
+    /// Returns whether the leader must propose another revision to continue suspending the stack,
+    /// because the previous revision has settled.
     pub(crate) fn is_suspension_step_due(&self, stack: &Stack) -> bool {
         self.is_suspending(stack) && stack.settled()
     }
 
-    /// Returns whether all resources of a live stack are settled, and no revision has to follow.
+    /// Returns whether the stack's latest revision is complete: all resources are settled, and the
+    /// stack is neither being deleted nor partway through being suspended.
     pub(crate) fn is_revision_settled(&self, stack: &Stack) -> bool {
         stack.settled() && !stack.row.deleting && stack.row.owns_name && !self.is_suspending(stack)
     }
@@ -160,8 +162,9 @@ impl State {
         self.stack_names.get(namespace)?.get(name).copied()
     }
 
-    /// Returns whether `dependent` currently sees `required` as settled. This can differ from the
-    /// actual state while notifications are pending.
+    /// Returns whether `dependent` counts its dependency `required` as settled. Dependents are
+    /// notified over several log entries, so the answer can lag behind the actual state of
+    /// `required`.
     pub(crate) fn sees_as_settled(&self, required: ResourceId, dependent: ResourceId) -> bool {
         if let Some(span) = self.unsettling.get(&required) {
             return span.contains(dependent);
@@ -178,7 +181,8 @@ impl State {
         stack.blocker().or_else(paused)
     }
 
-    /// Returns whether any queued work needs an `Advance` entry.
+    /// Returns whether the leader must propose an `Advance` command to continue work that did not
+    /// fit into earlier log entries.
     pub(crate) fn wants_advance(&self) -> bool {
         !self.queues.is_empty() || !self.cluster.forgetting.is_empty()
     }
@@ -200,7 +204,9 @@ impl State {
         !self.instance(id).cascade_delete && self.wanted_unless_cascaded(id)
     }
 
-    /// Like `wanted`, but ignores cascading deletes, which can still be cancelled.
+    /// Returns whether the instance should continue to exist. Unlike `wanted`, this stays `true` if
+    /// the instance is only due for deletion because a dependency is being replaced, since that
+    /// deletion can still be cancelled.
     pub(crate) fn wanted_unless_cascaded(&self, id: InstanceId) -> bool {
         let row = &self.instance(id).row;
         row.is_current()

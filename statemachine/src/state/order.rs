@@ -1,4 +1,5 @@
-//! An index of the steps of a stack's plan, and of the work that each step still has to do.
+//! Tracks progress through the ordered steps of a stack's applied plan: which actions each step has
+//! left, and which steps must still wait.
 
 use crate::command::{PlannedStep, StepActions};
 use crate::id::{InstanceId, Text};
@@ -6,7 +7,8 @@ use crate::row::StackRow;
 use crate::state::work::Work;
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Steps are identified by their position in the plan.
+/// Maps each instance and resource to its step in the applied plan, and tracks the progress of each
+/// step. A step is identified by its index in the plan.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct OrderIndex {
     pub(crate) instances: BTreeMap<InstanceId, usize>,
@@ -17,7 +19,7 @@ pub(crate) struct OrderIndex {
 #[derive(Clone, Debug, Default)]
 struct StepProgress {
     pending: BTreeSet<Work>,
-    /// The awaited steps that have pending work.
+    /// The earlier steps that this step must wait for and that have not finished.
     blocked_by: BTreeSet<usize>,
     /// The steps that await this step.
     followers: Vec<usize>,
@@ -30,7 +32,8 @@ impl StackRow {
 }
 
 impl OrderIndex {
-    /// Returns an index without pending work. The rules add that work as they evaluate resources.
+    /// Builds the index for `steps`. No step has pending work yet: the convergence rules call
+    /// `set_pending` as they evaluate each resource.
     pub(crate) fn new(steps: &[PlannedStep]) -> OrderIndex {
         let mut index = OrderIndex::default();
         index.steps.resize_with(steps.len(), Default::default);
@@ -53,14 +56,15 @@ impl OrderIndex {
         index
     }
 
-    /// Returns the first pending work that `step` waits for.
+    /// Returns an unfinished action of an earlier plan step that keeps `step` from starting, or
+    /// `None` if `step` may start.
     pub(crate) fn blocker(&self, step: usize) -> Option<Work> {
         let awaited = self.steps[step].blocked_by.first()?;
         self.steps[*awaited].pending.first().copied()
     }
 
-    /// Records whether `work` of `step` is pending. Returns the steps that became blocked or
-    /// unblocked as a result.
+    /// Adds `work` to the unfinished work of plan step `step`, or removes it. Returns the later
+    /// steps that became blocked or unblocked as a result.
     pub(crate) fn set_pending(&mut self, step: usize, work: Work, is_pending: bool) -> Vec<usize> {
         let pending = &mut self.steps[step].pending;
         let has_flipped = match is_pending {

@@ -1,6 +1,8 @@
-//! An index from `(type, host, physical id)` to the instances that hold that id. Several instances
-//! can hold the same id, but at most one of them without a scope. This module does not resolve
-//! conflicts between them.
+//! An index from `(type, host, physical id)` to the instances that have that id.
+//!
+//! Several instances can have the same id if they record an `IdScope` (the location and account
+//! within which the id is unique). At most one of them may lack a scope. This module does not
+//! resolve conflicts between instances.
 
 use crate::command::IdScope;
 use crate::digest::Digest;
@@ -26,22 +28,26 @@ pub(crate) fn is_same_object(type_name: &str, first: &str, second: &str) -> bool
     first == second || (!display.is_empty() && display == display_id(type_name, second))
 }
 
-/// A 128-bit digest. Two words need less alignment padding than a `u128`.
+/// The 128-bit digest under which a physical id is indexed. Stored as two `u64`s, which need less
+/// alignment padding than a `u128`.
 type IdKey = (u64, u64);
 
 /// An index from physical ids to the instances that hold them.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct PhysicalIdIndex {
-    /// Instances whose ids have no scope, keyed by a 128-bit digest of the type, host and id. The
-    /// risk of a collision is negligible at a million ids.
+    /// The main index, for instances without an `IdScope`. The key is a 128-bit digest of the type,
+    /// host and physical id, so a collision is negligible even with a million ids.
     by_name: DenseMap<IdKey, InstanceId>,
-    /// Instances whose ids have a suffix but no scope, keyed by display id.
+    /// Instances whose physical id has a disambiguating suffix, keyed by the id without that
+    /// suffix. Omits instances that have an `IdScope`.
     by_display_id: BTreeSet<(IdKey, InstanceId)>,
-    /// Instances whose ids have a scope. These do not appear in the other two indexes.
+    /// Instances whose physical id is unique only within an `IdScope`. These instances do not
+    /// appear in `by_name` or `by_display_id`.
     scoped: BTreeSet<(IdKey, IdScope, InstanceId)>,
 }
 
-/// Returns the index key of the display id, if the display id differs from the physical id.
+/// Returns the index key for `physical_id` without its disambiguating suffix. Returns `None` if the
+/// id has no suffix, or consists only of a suffix.
 fn display_id_key(type_name: &str, physical_id: &str) -> Option<IdKey> {
     let display = display_id(type_name, physical_id);
     let has_suffix = !display.is_empty() && display.len() < physical_id.len();
@@ -74,7 +80,8 @@ fn overlapping(scope: IdScope) -> [Option<(IdScope, IdScope)>; 2] {
 }
 
 impl PhysicalIdIndex {
-    /// Returns the instance that holds the id without a scope, if any.
+    /// Returns the instance that has `physical_id`, among the instances with no `IdScope`. At most
+    /// one such instance exists.
     pub(crate) fn holder(
         &self,
         type_name: &str,
@@ -86,8 +93,8 @@ impl PhysicalIdIndex {
             .copied()
     }
 
-    /// Returns all instances that hold the id in a scope that overlaps `scope`. An instance without
-    /// a scope comes first.
+    /// Returns the instances that have `physical_id` in a location and account that overlap
+    /// `scope`. If an instance has the id but no recorded scope, that instance is returned first.
     pub(crate) fn holders(
         &self,
         type_name: &str,

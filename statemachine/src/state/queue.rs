@@ -8,11 +8,13 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 #[derive(Clone, Debug)]
 pub(crate) struct Stage {
     pub(crate) row: StageRow,
-    /// The remaining rows, keyed by the original position of their first item.
+    /// The resource changes not yet applied, grouped by the database row that stores them. The key
+    /// is the position, within the whole staged change, at which the row originally started.
     rows: BTreeMap<u32, RemainingItems>,
-    /// Item positions by resource name.
+    /// Maps each resource name to the position of its item in this staged change.
     pub(crate) names: DenseMap<Text, u32>,
-    /// Number of remaining items that add or update a resource, as opposed to removing one.
+    /// How many of the resource changes not yet applied add or update a resource. The others are
+    /// removals.
     sets: u64,
     /// Names of the remaining items that are protected.
     pub(crate) protected: BTreeSet<Text>,
@@ -21,10 +23,11 @@ pub(crate) struct Stage {
     pub(crate) comparison: Option<ChangeComparison>,
 }
 
-/// The remaining items of a row. Items are removed from the front as they are applied.
+/// The resource changes in one stored row of a staged change that have not been applied yet. They
+/// are applied and removed from the front.
 #[derive(Clone, Debug)]
 struct RemainingItems {
-    /// Position of the first remaining item.
+    /// The position of `items[0]` within the whole staged change.
     from: u32,
     items: VecDeque<StagedRow>,
 }
@@ -59,7 +62,9 @@ impl Stage {
         (self.sets, self.names.len() as u64 - self.sets)
     }
 
-    /// Merges the comparison of a new part into the accumulated comparison.
+    /// Adds the resource counts of a newly staged part to `comparison`. If the earlier parts'
+    /// result is missing or used another revision, `comparison` becomes `None` and is recomputed at
+    /// commit.
     pub(crate) fn add_comparison(&mut self, part: ChangeComparison) {
         self.comparison = match self.comparison.take() {
             None if self.row.parts == 1 => Some(part),
@@ -67,7 +72,8 @@ impl Stage {
         };
     }
 
-    /// Marks the change as committed, so that it no longer expires, and drops the comparison.
+    /// Marks the staged change as committed, so that it no longer expires. Also drops `comparison`,
+    /// which was needed only to validate the commit.
     pub(crate) fn commit(&mut self) {
         self.row.expires_ms = None;
         self.comparison = None;
@@ -92,7 +98,8 @@ impl Stage {
         self.rows.is_empty()
     }
 
-    /// Adds the items of a row, skipping items that have already been processed.
+    /// Adds one stored batch of resource changes, which starts at position `first` of the staged
+    /// change. Skips the items before `row.done`, which have already been processed.
     pub(crate) fn add(&mut self, first: u32, items: Box<[StagedRow]>) {
         let mut items = VecDeque::from(items.into_vec());
         let done = self.row.done.saturating_sub(first).min(items.len() as u32);
@@ -111,7 +118,8 @@ impl Stage {
         self.rows.insert(first, RemainingItems { from, items });
     }
 
-    /// Removes and returns the first item. If that empties a row, also returns the row's key.
+    /// Removes and returns the next resource change. Several changes are stored per database row.
+    /// If this was the last change of its row, also returns the key of that row.
     pub(crate) fn take(&mut self) -> Option<(StagedRow, Option<u32>)> {
         let mut row = self.rows.first_entry()?;
         let remaining = row.get_mut();

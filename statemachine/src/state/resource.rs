@@ -21,14 +21,16 @@ pub(crate) struct Resource {
     pub(crate) activity: Sparse<ResourceActivity>,
 }
 
-/// The fields of a [`Resource`] that are unset once its stack has converged.
+/// The fields of a [`Resource`] that are used only while work is pending. They are stored
+/// separately, so that a resource of a converged stack allocates nothing for them.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct ResourceActivity {
     /// Replaced instances that await deletion, oldest first, as `(log index of the replacement,
     /// instance)`.
     deposed: Vec<(u64, InstanceId)>,
     pub(crate) retry_state: Option<Box<RetryState>>,
-    /// The work list entry for the resource's create or update.
+    /// Whether the resource's create or update is listed for the dispatcher as ready, as scheduled
+    /// for later, or not at all.
     pub(crate) slot: Slot,
 }
 
@@ -60,19 +62,20 @@ impl DependentRange {
     }
 }
 
-/// The position of an action in its stack's work lists.
+/// Records whether an action is in its stack's `ready` list, in its `later` list, or in neither.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(crate) enum Slot {
     /// The action is not in any work list.
     #[default]
     None,
-    /// The action is ready. Holds the index of its `Lane`.
+    /// The action can start now. The number is the index in `Stack::lanes` for the action's
+    /// resource type and host.
     Ready(WorkKind, u32),
     /// The action is scheduled for later. Holds its start time, in milliseconds on the state
     /// machine's clock, and the index of its `Lane`.
     Later(WorkKind, u64, u32),
-    /// Like `Later`, but for the retry of an action that has reached its attempt limit. Other work
-    /// does not wait for such a retry.
+    /// Like `Later`, for an action that is marked as failed but is still retried at increasing
+    /// intervals. Other work does not wait for such a retry.
     FailedRetry(WorkKind, u64, u32),
 }
 
@@ -168,8 +171,8 @@ impl Resource {
         previous.or(desired).unwrap_or_default()
     }
 
-    /// If the resource has fallen back after a failed replacement, returns the predecessor whose
-    /// definition is being recreated.
+    /// If a replacement failed and the resource is using its previous definition instead, returns
+    /// the record that holds that definition.
     pub(crate) fn fallback(&self) -> Option<&Predecessor> {
         let predecessor = self.row.predecessor.as_deref();
         predecessor.filter(|previous| previous.fallback_after.is_some())

@@ -1,12 +1,13 @@
-//! Indexes stacks by the time at which their work can start, so that the dispatcher does not visit
-//! flows that sleep for days.
+//! Indexes stacks by the time at which their work can start. The dispatcher can then skip stacks
+//! with nothing due, such as workflows that sleep for days.
 
 use crate::id::StackId;
 use crate::state::Stack;
 use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds};
 
-/// Maximum number of due stacks that a query sorts. With more, a scan soon finds a due stack.
+/// If at most this many stacks have scheduled work that is due, `candidates` collects and sorts
+/// them. Otherwise it scans all stacks, which then reaches a due stack quickly.
 const MAX_SORTED_STACKS: usize = 256;
 
 #[derive(Clone, Debug, Default)]
@@ -19,7 +20,8 @@ pub(crate) struct Schedule {
     pub(crate) timed: BTreeSet<(u64, StackId)>,
 }
 
-/// The properties of a stack's work lists that [`Schedule`] indexes.
+/// Determines where a stack appears in the [`Schedule`]: whether the stack has ready work, and when
+/// its earliest scheduled work starts.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ScheduleKey {
     has_ready: bool,
@@ -54,8 +56,9 @@ impl Schedule {
         self.timed.extend(after.earliest_ms.map(|ms| (ms, id)));
     }
 
-    /// Returns a subset of `stacks`, in id order, that includes every stack in `within` whose work
-    /// can start at `now_ms`.
+    /// Narrows `stacks` down to those that may have work to start at `now_ms`, in id order. The
+    /// result includes every such stack in the range `within`, but may include others, so the
+    /// caller must check each stack.
     pub(crate) fn candidates<'a>(
         &'a self,
         stacks: &'a BTreeSet<StackId>,

@@ -45,10 +45,12 @@ pub(crate) struct Stack {
     pub(crate) drifted: BTreeSet<InstanceId>,
     /// Instances with an action that needs approval.
     pub(crate) held: BTreeSet<InstanceId>,
-    /// Number of resources with pending unsettle notifications.
+    /// The number of resources that have become unsettled and have not yet notified all their
+    /// dependents.
     pub(crate) unsettling: usize,
-    /// Resources that cannot settle until all pending notifications are delivered, because their
-    /// dependencies have new instances.
+    /// Resources that wait to settle until the stack has delivered all unsettle notifications.
+    /// Their dependencies have new instances, and recording those too early could create a cycle
+    /// between instances.
     pub(crate) deferred_settles: BTreeSet<ResourceId>,
     /// Number of the stack's instances on each host.
     pub(crate) hosts: BTreeMap<Text, u64>,
@@ -70,7 +72,7 @@ pub(crate) struct Lane {
     pub(crate) type_name: Text,
     pub(crate) host: Option<Text>,
     pub(crate) count: u64,
-    /// How many of the actions are retries of work that has reached its attempt limit.
+    /// The part of `count` that consists of retries of actions already marked as failed.
     pub(crate) failed: u64,
 }
 
@@ -123,8 +125,9 @@ impl Stack {
             || !self.row.settling.is_empty()
     }
 
-    /// Returns whether the stack is being abandoned and this resource has already been processed.
-    /// Resources are removed in batches.
+    /// Returns whether the objects of `resource` are to be left in place because the stack is being
+    /// abandoned. Abandoning proceeds in batches, so this is `false` until a batch has reached the
+    /// resource.
     pub(crate) fn abandons(&self, resource: &Text) -> bool {
         let newest_first = self.row.queue.iter().rev();
         let mut clears = newest_first.filter_map(|pending| match pending {
@@ -217,7 +220,8 @@ impl Stack {
         self.type_if_idle(lane)
     }
 
-    /// Returns the lane's resource type if the stack has no work of that type on any host.
+    /// Returns the resource type of `lane` if the stack has no ready or scheduled work of that
+    /// type, neither in this lane nor in the lane of another host.
     fn type_if_idle(&self, lane: u32) -> Option<Text> {
         let Lane {
             type_name, count, ..

@@ -27,8 +27,8 @@ impl DeclaredCounts {
         );
     }
 
-    /// Returns the counts with `before` subtracted and `after` added. `before` must be included in
-    /// `self`.
+    /// Returns a stack's counts after a change, as `self - before + after`. `before` and `after`
+    /// count only the changed resources. Panics if `before` exceeds `self`.
     pub(crate) fn replaced(self, before: DeclaredCounts, after: DeclaredCounts) -> DeclaredCounts {
         let replace = |current: u64, before, after: u64| {
             let remaining = current.checked_sub(before);
@@ -48,22 +48,23 @@ impl DeclaredCounts {
     }
 }
 
-/// The result of comparing a change with a stack revision. Only covers the resources that the
-/// change lists.
+/// How a change affects a stack's resource counts, and whether it would destroy a protected
+/// resource. Covers only the resources that the change sets or removes.
 #[derive(Clone, Debug)]
 pub(crate) struct ChangeComparison {
     /// The stack and revision that the change was compared with, or `None` for a new stack.
     pub(crate) base: Option<(StackId, Revision)>,
-    /// Counts of the listed resources before the change.
+    /// Counts only the resources that the change sets or removes, as they were before the change.
     pub(crate) before: DeclaredCounts,
-    /// Counts of the listed resources after the change.
+    /// Counts only the resources that the change sets or removes, as they will be after the change.
     pub(crate) after: DeclaredCounts,
     /// The first protected resource, in name order, that the change would remove or replace.
     pub(crate) protection_violation: Option<Text>,
 }
 
 impl ChangeComparison {
-    /// Creates an empty comparison against `base`.
+    /// Creates a comparison that covers no resources yet. `base` is the stack and revision to
+    /// compare with, or `None` for a new stack.
     pub(crate) fn base(base: Option<(StackId, Revision)>) -> ChangeComparison {
         ChangeComparison {
             base,
@@ -83,7 +84,8 @@ impl ChangeComparison {
         }
     }
 
-    /// Merges two comparisons. Returns `None` if they are based on different revisions.
+    /// Combines the comparisons for two parts of the same change by adding their counts. Returns
+    /// `None` if the parts were compared with different revisions.
     pub(crate) fn merge(self, other: ChangeComparison) -> Option<ChangeComparison> {
         let same_base = self.base == other.base;
         same_base.then(|| ChangeComparison {

@@ -1,15 +1,17 @@
-//! An index of the instances that address another object by its physical id, as a software
-//! deployment addresses a server. The two instances may belong to different stacks.
+//! An index of the instances that act on another object, keyed by that object's physical id. For
+//! example, a software deployment runs on a server. The deployment and the server may belong to
+//! different stacks.
 
 use crate::digest::Digest;
 use crate::id::InstanceId;
 use crate::row::Output;
 use std::collections::BTreeSet;
 
-/// The attribute in which a provider reports the physical id that an instance addresses.
+/// The attribute of a software deployment that holds the physical id of its target server.
 const TARGET_ATTRIBUTE: &str = "deploy_server_id";
 
-/// Instances by the digest of their [`TARGET_ATTRIBUTE`]. No convergence rule reads this index.
+/// Finds the software deployments that target a server. Keyed by the digest of each deployment's
+/// [`TARGET_ATTRIBUTE`]. Used only by queries, never by the convergence rules.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct TargetIndex(BTreeSet<(Digest, InstanceId)>);
 

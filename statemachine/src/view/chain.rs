@@ -1,4 +1,5 @@
-//! Finds the updates that are worth assigning together with a ready update.
+//! Given an update that is ready, finds a chain of dependent updates to assign in the same batch.
+//! Includes only updates that the engine is likely to run rather than decline.
 
 use crate::StateMachine;
 use crate::id::ResourceId;
@@ -10,12 +11,15 @@ use crate::rules::probe::compute_target_fingerprint;
 use crate::state::State;
 use crate::view::{Work, WorkView};
 
-/// Maximum number of a resource's dependents that are considered for the next link.
+/// Maximum number of a resource's dependents to examine when choosing the next update of a chain.
 const MAX_CANDIDATES: usize = 8;
 
 impl StateMachine {
-    /// Returns the updates that can follow the ready update of `first` in a chunk. Each depends on
-    /// the previous update, so every prefix is a valid chunk, and no concurrency is lost.
+    /// Returns a chain of updates that can be assigned in one chunk after the ready update of
+    /// `first`.
+    ///
+    /// Each update depends on the previous update, so they could not run in parallel anyway. The
+    /// caller may take any prefix of the chain.
     pub fn updates_after(&self, first: ResourceId) -> impl Iterator<Item = WorkView> {
         let state = &self.state;
         let has_dependents = |id: &ResourceId| state.dependents_of(*id).next().is_some();
@@ -36,7 +40,8 @@ impl StateMachine {
     }
 }
 
-/// Returns whether the values that the resource's applied definition references have changed.
+/// Returns whether any value that the resource references has changed since its object was last
+/// created or updated. Edits to the definition itself are ignored.
 fn has_new_inputs(state: &State, id: ResourceId) -> bool {
     state.resource(id).current.is_some_and(|current| {
         let row = &state.instance(current).row;
@@ -44,9 +49,12 @@ fn has_new_inputs(state: &State, id: ResourceId) -> bool {
     })
 }
 
-/// Returns whether `id` may follow `chain`, and its engine will probably not decline. If new values
-/// have reached the start of the chain (`is_spreading`), they are expected to change the attributes
-/// of every link, but no reference id.
+/// Returns whether the update of `id` may be appended to `chain`, and the engine is unlikely to
+/// decline the update.
+///
+/// The prediction depends on whether the inputs of `id` will change. `is_spreading` means that the
+/// chain's first resource has new inputs. Every update in the chain is then assumed to change its
+/// resource's attributes, but not its `get_resource` value.
 fn is_likely_to_run(
     state: &State,
     id: ResourceId,

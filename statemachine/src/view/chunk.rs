@@ -19,8 +19,8 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// Appends a create. Unless the chunk is empty, the create must be allowed to follow the
-    /// earlier actions.
+    /// Appends a create without validating it. For any action but the first, the caller must have
+    /// checked that the create may join this chunk, as `creates_after` does.
     pub fn add_create(&mut self, resource: ResourceId) {
         self.creates.insert(resource);
     }
@@ -50,8 +50,9 @@ impl Chunk {
 
     pub(crate) fn accepts_create(&self, state: &State, resource: ResourceId) -> bool {
         let mut required = state.resource(resource).row.requires.iter();
-        // This method runs for each dependency of `resource`. `check_chunk_follower` rejects most
-        // calls in constant time, and must come first to keep the total cost linear.
+        // Keep `check_chunk_follower` first. This method is called once per dependency of
+        // `resource`, and the later checks scan all dependencies. The first check rejects most
+        // calls in constant time, which avoids a quadratic total.
         check_chunk_follower(state, resource, &self.creates).is_ok()
             && !has_pending_hooks(state, resource)
             && !required.any(|id| self.creates.contains(id) && has_pending_hooks(state, *id))
@@ -71,20 +72,23 @@ impl Chunk {
     }
 }
 
-/// Returns whether a resource has `deletion_policy: retain`. A retained instance is removed from
-/// the state only after its dependents are gone, so it must not join the chunk that deletes them.
+/// Returns whether a resource has `deletion_policy: retain`.
+///
+/// Its instance must not be batched with the deletes of its dependents, because the engine would
+/// delete the object. Instead, the instance is removed from the state once the dependents are gone.
 pub(crate) fn is_retained(state: &State, id: ResourceId) -> bool {
     let policy = state.resource(id).policy();
     policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
 }
 
-/// Returns whether a resource has pending hooks. A hook could pause a chunk partway through,
-/// blocking the actions that follow.
+/// Returns whether a resource has hooks that have not been cleared. Such a resource is not batched,
+/// because pausing at a hook would block the rest of its chunk.
 fn has_pending_hooks(state: &State, id: ResourceId) -> bool {
     state.resource(id).row.hooks.is_some()
 }
 
-/// Checks whether a resource with unsettled dependencies may follow `creates` in a chunk.
+/// Checks whether resource `id` may be created in the same chunk as `creates`, without waiting for
+/// those dependencies to settle first.
 ///
 /// Only resources without instances qualify. For updates, see [`crate::rules::chain`].
 pub(crate) fn check_chunk_follower(

@@ -25,7 +25,8 @@ pub struct AssignmentView {
     /// The resource's name.
     pub name: Text,
     pub instance: InstanceId,
-    /// The instance id in the object's ownership tag.
+    /// The instance id with which the provider tags the object as its owner. For a stray object
+    /// found through a late report, this is the instance that created the object.
     pub origin: InstanceId,
     /// The fencing token.
     pub token: Token,
@@ -63,9 +64,11 @@ pub struct AssignmentView {
 }
 
 impl AssignmentView {
-    /// Returns whether the action is an update that follows other updates in a chunk. The engine
-    /// must decline such an update if its inputs differ from the target fingerprint, or if the
-    /// instance already matches them.
+    /// Returns whether the action is an update that is queued behind other updates in a chunk.
+    ///
+    /// Such an update was assigned before its inputs were final. The engine must decline it if the
+    /// actual inputs do not produce the target fingerprint, or if the instance is already up to
+    /// date.
     pub fn is_update_follower(&self) -> bool {
         self.action == Action::Update && self.chunk.is_some_and(|(_, position)| position > 0)
     }
@@ -76,7 +79,8 @@ impl AssignmentView {
 pub enum Dependencies {
     /// All dependencies are settled and unchanged.
     Settled,
-    /// These dependencies are earlier in the same chunk.
+    /// The listed dependencies are not settled yet, but their actions come earlier in the same
+    /// chunk, so the engine runs them first.
     InChunk(Vec<InstanceId>),
     /// The named dependency has changed, so the engine must decline the action.
     Changed(Text),
@@ -105,8 +109,8 @@ impl StateMachine {
         self.state.cluster.forgetting.contains(host)
     }
 
-    /// Returns whether a host has instances but no live engine. An operator may need to forget such
-    /// a host.
+    /// Returns whether a host has instances but no live engine. If the host is permanently gone, an
+    /// operator must say so with `anneal engine forget`.
     pub fn is_host_lost(&self, host: &Text) -> bool {
         !self.state.is_live(host) && self.state.first_instance_on(host).is_some()
     }

@@ -168,8 +168,8 @@ impl StateMachine {
             && !resource.settled
             && !can_apply
         {
-            // A pending probe or delete of the instance takes precedence over the resource's own
-            // wait reason.
+            // If the current instance must first be probed or deleted, explain that action instead
+            // of the resource's create or update.
             let instance = instance_readiness(state, current);
             let is_ready = matches!(instance, Readiness::Now(_));
             if is_ready || (instance != Readiness::Idle && !failed) {
@@ -320,8 +320,8 @@ impl StateMachine {
     }
 }
 
-/// Returns a wait reason if the resource cannot be placed only because each engine lacks a required
-/// label.
+/// Returns `WaitReason::LabelMissing` if some engines could run the resource's action, but each
+/// lacks a label that the resource's placement requires.
 fn missing_label(
     state: &State,
     id: ResourceId,

@@ -7,7 +7,8 @@ use crate::digest::Digest;
 use crate::id::InstanceId;
 
 impl StateMachine {
-    /// Returns the instances of a type without host binding that hold `physical_id` in any scope.
+    /// Returns the instances of `type_name` that have `physical_id`, in any location or account.
+    /// Does not find instances that are bound to a host.
     pub fn instances_with_id(
         &self,
         type_name: &str,
@@ -17,8 +18,8 @@ impl StateMachine {
         index.holders(type_name, None, physical_id, IdScope::default())
     }
 
-    /// Returns the instances, in any namespace, that address the object whose physical id has the
-    /// value digest `target`.
+    /// Returns the instances, in any namespace, that act on another object, such as the software
+    /// deployments of a server. `target` is the `value_digest` of that object's physical id.
     pub fn instances_targeting(&self, target: Digest) -> impl Iterator<Item = InstanceId> {
         self.state.targets.instances(target)
     }
@@ -30,9 +31,9 @@ impl StateMachine {
         Some(&self.state.stack(stack).row.namespace)
     }
 
-    /// Returns the other instances that hold `physical_id` in a scope that overlaps `scope`,
-    /// considering only those with the same type and host as `instance`. An instance without a
-    /// scope comes first.
+    /// Returns the other instances that would refer to the same object if `instance` had
+    /// `physical_id` in `scope`. They have the same type, host and id, and an overlapping scope. An
+    /// instance with no recorded scope is returned first.
     pub fn other_holders(
         &self,
         instance: InstanceId,

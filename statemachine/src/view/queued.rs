@@ -1,7 +1,9 @@
-//! Identifies the actions that are assigned but have not started, for display.
+//! Finds actions that are assigned to an engine but still queued, so that users see them as
+//! waiting.
 //!
-//! An engine runs the actions of a chunk in order. The rules treat all of them as in flight, because
-//! any of them may have started if the engine is lost.
+//! An engine runs a chunk (a batch of assignments) one action at a time. The convergence rules
+//! treat the whole chunk as running, because if the engine dies, any of its actions may have
+//! started.
 
 use crate::StateMachine;
 use crate::id::{InstanceId, ResourceId, StackId};
@@ -10,7 +12,8 @@ use crate::row::Action;
 use crate::view::{Phase, PhaseCounts};
 
 impl StateMachine {
-    /// Returns the reason to wait if the instance's action follows an unfinished action of its chunk.
+    /// If the instance's action is assigned but still queued behind an earlier action of the same
+    /// chunk, returns a wait reason that names the earlier action's resource.
     pub fn queued_behind(&self, id: InstanceId) -> Option<WaitReason> {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;
@@ -37,7 +40,8 @@ impl StateMachine {
         }
     }
 
-    /// Converts a resource's phase to the phase that users see: a queued create is still waiting.
+    /// Returns the phase to show to users. A resource whose action is assigned but still queued
+    /// behind another action is shown as `Waiting` instead of `InFlight`.
     pub fn displayed_phase(&self, id: ResourceId, phase: Phase) -> Phase {
         let queued = || self.queued_behind(self.state.resources.get(&id)?.current?);
         match phase == Phase::InFlight && queued().is_some() {
@@ -46,7 +50,8 @@ impl StateMachine {
         }
     }
 
-    /// Counts a stack's resources by [displayed phase](Self::displayed_phase).
+    /// Counts a stack's resources by [displayed phase](Self::displayed_phase): resources whose
+    /// action is assigned but still queued count as waiting.
     pub fn displayed_counts(&self, stack: StackId) -> PhaseCounts {
         let state = &self.state;
         let mut counts = state

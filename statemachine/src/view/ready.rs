@@ -61,8 +61,9 @@ impl StateMachine {
         active.filter(move |id| self.is_ready(*id, now_ms))
     }
 
-    /// Like [`Self::ready_stacks`], but only returns stacks that have work of the given type, even
-    /// if that particular work is scheduled for later.
+    /// Like [`Self::ready_stacks`], but skips stacks that have no work of type `type_name`. In a
+    /// returned stack, the work of that type may be scheduled for later while only other work is
+    /// ready.
     pub fn ready_stacks_with(
         &self,
         type_name: &str,
@@ -86,7 +87,8 @@ impl StateMachine {
         let due = self
             .next_scheduled_ms(stack)
             .is_some_and(|start_ms| start_ms <= now_ms);
-        // Probes sort first, so checking the first item is enough even while the cluster is paused.
+        // Checking the first ready item is enough. A paused cluster runs only probes, and probes
+        // sort before all other work.
         let ready = stack.ready.keys().next();
         let ready = ready.is_some_and(|work| self.may_start(*work));
         stack.blocker().is_none() && (due || ready)
@@ -188,13 +190,14 @@ impl StateMachine {
             Readiness::Blocked(_) | Readiness::Idle => return None,
         };
         let mut view = self.work_view(work, action, target, not_before_ms);
-        // A waiting delete usually keeps waiting, so the deletes after it would only be declined.
+        // Do not batch a delete that is waiting for a signal. Its next call usually just continues
+        // the wait, and the engine would then decline all later deletes in the chunk.
         view.chunkable &= !matches!(work, Work::Delete(id) if delete_wait(state, id).is_some());
         Some(view)
     }
 
-    /// Returns the target of a create or update, or `None` if the resource is not desired or its
-    /// dependencies are on different hosts.
+    /// Returns the definition, host and traits with which to create or update the resource. Returns
+    /// `None` if the resource should not exist, or if its dependencies are on different hosts.
     pub(super) fn resource_target(&self, id: ResourceId) -> Option<WorkTarget> {
         let resource = self.state.resource(id);
         Some(WorkTarget {
@@ -267,8 +270,8 @@ impl StateMachine {
             .collect()
     }
 
-    /// Returns the dependencies of `instance` whose deletes can join the chunk because all of their
-    /// dependents are already in the chunk.
+    /// Returns the dependencies of `instance` whose deletes can now be appended to `chunk`. A
+    /// dependency qualifies once the chunk deletes all its dependents.
     pub fn deletes_after(&self, chunk: &Chunk, instance: InstanceId) -> Vec<WorkView> {
         let Some(dependent) = self.state.instances.get(&instance) else {
             return Vec::new();
@@ -306,7 +309,8 @@ impl StateMachine {
 
     /// Returns the instances that are waiting for a signal or a timeout.
     pub fn waiting_instances(&self) -> impl Iterator<Item = InstanceId> {
-        // Every waiting instance is one of its own signal sources.
+        // `signal_waiters` can list an instance once per signal source. Every instance listens to
+        // its own signals, so those entries yield each instance exactly once.
         let waiters = self.state.signal_waiters.iter();
         waiters.filter_map(|(source, waiter)| (source == waiter).then_some(*waiter))
     }

@@ -118,8 +118,9 @@ impl StateMachine {
         holder.is_some()
     }
 
-    /// Returns the instances whose physical id is `physical_id`, and those in `realm` whose display
-    /// id matches it. Ignores instances that are bound to a host or whose ids have a scope.
+    /// Returns the instances that own an object with `physical_id`. An exact match always counts. A
+    /// match that ignores the instance's id suffix counts only within `realm`, such as a region.
+    /// Ignores instances that are bound to a host or have an `IdScope`.
     pub fn holders(&self, type_name: &str, realm: u32, physical_id: &str) -> Vec<InstanceId> {
         let state = &self.state;
         let exact = state.physical_ids.holder(type_name, None, physical_id);
@@ -148,8 +149,8 @@ impl StateMachine {
         names.map(|(_, id)| *id)
     }
 
-    /// Returns the namespace's unnamed stacks. These are deleted stacks that were recreated only to
-    /// clean up orphaned objects.
+    /// Returns the namespace's stacks that cannot be looked up by name. Such a stack was deleted,
+    /// then recreated internally to delete an object that a late report revealed.
     pub fn nameless_stacks<'s>(&'s self, namespace: &'s str) -> impl Iterator<Item = StackId> + 's {
         let stacks = self.state.stacks.iter();
         stacks
@@ -252,8 +253,8 @@ impl StateMachine {
         self.state.cluster.paused
     }
 
-    /// Returns whether any stored request outcome is older than `wall_ms`, so that `ExpireRequests`
-    /// has work to do.
+    /// Returns whether the deduplication table holds a request that was created before `wall_ms`.
+    /// Used to decide whether `ExpireRequests` would remove anything.
     pub fn has_requests_before(&self, wall_ms: u64) -> bool {
         let first = self.state.requests.keys().next();
         first.is_some_and(|request| request.wall_ms() < wall_ms)

@@ -36,13 +36,15 @@ impl Status {
 }
 
 impl StateMachine {
-    /// Returns whether a stack is being suspended in steps and the last step is still to come.
+    /// Returns whether the stack is partway through being suspended. Suspending can take several
+    /// revisions, and this is `true` until the last of them is committed.
     pub fn is_suspending(&self, id: StackId) -> bool {
         let stack = self.state.stacks.get(&id);
         stack.is_some_and(|stack| self.state.is_suspending(stack))
     }
 
-    /// Returns whether the leader must propose the next step of a stack's suspension.
+    /// Returns whether the leader must propose another revision to continue suspending the stack,
+    /// because the previous revision has settled.
     pub fn is_suspension_step_due(&self, id: StackId) -> bool {
         let stack = self.state.stacks.get(&id);
         stack.is_some_and(|stack| self.state.is_suspension_step_due(stack))
@@ -71,13 +73,15 @@ pub(crate) fn status_of(state: &State, stack: &Stack) -> Status {
 /// limit.
 pub(crate) fn can_progress(state: &State, stack: &Stack) -> bool {
     use crate::outcome::StackBlocker;
-    // Deleting a stack still makes progress while the leader removes its history.
+    // The last phase of deleting a stack removes its revision history in batches. Count that as
+    // progress although no action is running.
     let expires_history = stack.row.deleting && !stack.expired_history.is_empty();
     if stack.running > 0 || expires_history {
         return true;
     }
     match stack.blocker() {
-        // The leader resolves these states without intervention.
+        // These blockers are temporary: the leader finishes applying the change, or proposes the
+        // rollback, without an operator's help.
         Some(StackBlocker::ChangePending | StackBlocker::RollbackDue) => true,
         Some(_) => false,
         None => {

@@ -13,7 +13,7 @@ use anneal_statemachine::view::Work;
 
 use crate::member::{Member, test_resource};
 
-/// Two and a half times the number of notifications that a log entry processes.
+/// A log entry notifies at most 2,500 dependents, so notifying this many takes three entries.
 const DEPENDENTS: usize = 6_250;
 
 /// Creates a stack in which many resources depend on a single hub resource, and assigns the hub's

@@ -117,7 +117,8 @@ fn declared(member: &Member, stack: StackId) -> Vec<(Text, DesiredRow)> {
         .declared_after(stack, None)
         .filter_map(|(name, desired)| Some((name.clone(), desired?.clone())))
         .map(|(name, desired)| {
-            // Staged items have no revision yet, so ignore the revision.
+            // A resource gets its revision number only when its queued change is applied. Zero the
+            // field, so that results from before and after compare equal.
             let revision = Revision(0);
             (
                 name,

@@ -8,12 +8,13 @@ use crate::event_kind::EventKind::{self, *};
 /// A format in which a message is stored. A message with optional arguments has a pattern for each
 /// combination of them.
 pub(super) struct Pattern {
-    /// The kinds of events in which the form can occur.
+    /// The kinds of events whose stored text can match this pattern.
     pub(super) kinds: &'static [EventKind],
     pub(super) code: &'static str,
     /// Literal text with placeholders: `{name}` for a string and `{#name}` for a number.
     pub(super) form: &'static str,
-    /// Whether engines and providers deliberately use this format in their reports.
+    /// Whether engines and providers produce text in this format on purpose, so that their text is
+    /// meant to be decoded as this message.
     pub(super) is_reported: bool,
 }
 
@@ -33,9 +34,11 @@ const fn reported(kinds: &'static [EventKind], code: &'static str, form: &'stati
     }
 }
 
-/// All patterns, in the order in which the decoder tries them. The order matters when an argument's
-/// value could match another pattern: a physical id must always be decoded as part of a
-/// `physical_id` argument.
+/// All patterns, in the order in which the decoder tries them.
+///
+/// A stored text can match several patterns, because an argument may contain any text. The order
+/// must ensure that a physical id is always decoded into a `physical_id` argument, which the API
+/// can mask.
 #[rustfmt::skip]
 pub(super) const PATTERNS: &[Pattern] = &[
     pattern(&[Revised], "revised", "revision {#revision}"),

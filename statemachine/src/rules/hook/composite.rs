@@ -1,9 +1,12 @@
-//! Hooks of composites: nested templates and groups, whose contents are named `COMPOSITE/...`.
+//! Hooks on *composites*: nested templates and groups, which contain the resources named
+//! `COMPOSITE/...`.
 //!
-//! A composite's hooks are attached to two placeholder resources. All contents depend on the
-//! *gate*, which is named `COMPOSITE//hooks`, and the resource `COMPOSITE` depends on all contents.
-//! A placeholder exists only while a hook needs it, so its own history does not show whether the
-//! composite is being created or updated.
+//! A composite's hooks are attached to two placeholder resources. The *gate*, `COMPOSITE//hooks`,
+//! runs first, because every contained resource depends on it. The resource `COMPOSITE` runs last,
+//! because it depends on every contained resource.
+//!
+//! A placeholder exists only while a hook needs it. Creating a placeholder therefore does not imply
+//! that the composite is new: an update may just have added the hook.
 
 use crate::command::Hook;
 use crate::id::{ResourceId, StackId, Text};
@@ -11,7 +14,8 @@ use crate::level::Feature;
 use crate::state::State;
 use std::ops::Bound::Included;
 
-/// Suffix of a gate's name.
+/// Appended to the name of a nested template or group to name its gate: the placeholder resource
+/// that all resources inside depend on.
 const GATE_SUFFIX: &str = "//hooks";
 
 /// Returns the hook at which the resource or composite `name` is waiting, and the resource that the
@@ -30,15 +34,17 @@ pub(super) fn is_gate(state: &State, id: ResourceId) -> bool {
     state.has(Feature::CompositeHooks) && state.resource(id).row.name.ends_with(GATE_SUFFIX)
 }
 
-/// Returns the gate of the composite `name`.
+/// Returns the `//hooks` placeholder (the gate) of the nested template or group `name`, if that
+/// placeholder exists.
 fn gate_of(state: &State, stack: StackId, name: &str) -> Option<ResourceId> {
     let names = &state.stack(stack).names;
     let gate = names.get(format!("{name}{GATE_SUFFIX}").as_str()).copied();
     gate.filter(|id| is_gate(state, *id))
 }
 
-/// Returns the contents of the composite that `placeholder` belongs to, without internal resources.
-/// Any other resource has no contents.
+/// Returns the resources inside a nested template or group, omitting internal resources (names
+/// containing `//`). `placeholder` is the resource named `NAME` or `NAME//hooks`. For an ordinary
+/// resource, the result is empty.
 pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<Item = ResourceId> {
     let row = &state.resource(placeholder).row;
     let composite = row.name.strip_suffix(GATE_SUFFIX).unwrap_or(&row.name);
@@ -51,8 +57,11 @@ pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<
         .map(|(_, id)| *id)
 }
 
-/// Returns whether a composite around the resource has yet to pass its `pre-update` hook. A removed
-/// resource does not depend on the gate, but must not be deleted before the hook is cleared.
+/// Returns whether the resource is inside a nested template or group whose `pre-update` hook has
+/// not been cleared.
+///
+/// Declared resources wait for the hook by depending on the `//hooks` placeholder. A removed
+/// resource has no such dependency, so its deletion needs this check.
 pub(crate) fn awaits_enclosing_update(state: &State, id: ResourceId) -> bool {
     let row = &state.resource(id).row;
     if state.stack(row.stack).hooked.is_empty() {

@@ -1,18 +1,21 @@
-//! Maps page numbers to pages, through a short sorted list of directly indexed segments.
+//! A two-level map from page numbers to pages. A binary search finds the *segment* that covers a
+//! range of page numbers, and the page is then found by its offset in that segment.
 
-/// Number of page numbers per segment. A million ids span about five segments.
+/// The number of consecutive page numbers that one `Segment` covers. A table with a million ids
+/// needs about five segments.
 const SEGMENT_PAGES: u64 = 4096;
 
 #[derive(Clone, Debug)]
 pub(super) struct Directory<P> {
-    /// Sorted by number. A segment is removed with its last page.
+    /// The segments that contain at least one page, sorted by `Segment::number`.
     segments: Vec<Segment<P>>,
 }
 
 #[derive(Clone, Debug)]
 struct Segment<P> {
     number: u64,
-    /// The last element is never `None`.
+    /// The segment's pages, indexed by their offset in the segment. The vector never ends with
+    /// `None`.
     pages: Vec<Option<P>>,
 }
 
@@ -30,7 +33,8 @@ fn offset(page: u64) -> usize {
 }
 
 impl<P> Directory<P> {
-    /// Returns the position of the page's segment, or the position at which to insert the segment.
+    /// Searches `segments` for the segment that covers `page`. Returns `Ok` with its index, or
+    /// `Err` with the index at which to insert that segment.
     #[inline]
     fn search(&self, page: u64) -> Result<usize, usize> {
         let number = page / SEGMENT_PAGES;

@@ -31,7 +31,8 @@ impl State {
                 }
             }
         }
-        // A partitioned leader does not learn that its entry was committed.
+        // Update only the leader that has a quorum. A partitioned leader does not learn of the
+        // commit, even if it proposed the entry.
         if let Some(leader) = self.active_leader() {
             self.sync_leader(leader);
         }
@@ -89,8 +90,8 @@ impl State {
         }
     }
 
-    /// Returns whether the state machine would accept an assignment. The conditions are checked
-    /// only at apply time.
+    /// Returns whether the state machine would accept assigning `work` on `instance` to `engine`.
+    /// The model checks this only when the log entry is applied, not when it is proposed.
     pub(crate) fn may_assign(
         &self,
         params: &Params,

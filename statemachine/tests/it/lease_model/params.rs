@@ -42,7 +42,8 @@ pub(crate) enum InjectedBug {
     NoQuorumCheck,
     /// The engine starts and continues calls without a valid lease.
     SkipOwnLeaseCheck,
-    /// The calls of a lost engine are assumed to have had no effect.
+    /// When an engine is lost, its instances are recorded as absent instead of unknown, as if its
+    /// calls had had no effect.
     UnknownAsAbsent,
     /// A single probe that finds no object is treated as conclusive, even while a lost call may
     /// still take effect.
@@ -51,7 +52,8 @@ pub(crate) enum InjectedBug {
     RequiredMayBeUnknown,
     /// The leader adds no margin for clock drift before expiring a lease.
     NoMargin,
-    /// An expiry ends the member's current incarnation, even if it was proposed for an earlier one.
+    /// A delayed command to expire an engine's old registration ends its current registration
+    /// instead of being ignored.
     ExpiryOfAnyIncarnation,
     /// A new registration leaves the previous incarnation's assignments active.
     RegistrationKeepsAssignments,
@@ -93,7 +95,8 @@ impl Params {
         !self.has_bug(InjectedBug::LeaseFromReceipt) && !self.has_bug(InjectedBug::NoQuorumCheck)
     }
 
-    /// Returns the number of ticks that the leader waits after a lease ends.
+    /// Returns the safety margin for clock drift: the extra ticks that the leader waits after a
+    /// lease has run out before expiring the engine.
     pub(crate) fn margin(&self) -> u8 {
         u8::from(!self.has_bug(InjectedBug::NoMargin))
     }

@@ -1,5 +1,5 @@
-//! The liveness check: from any state, a fair run without faults must end with every instance
-//! settled and created exactly once.
+//! The liveness check. Starting from any reachable state, if no more faults occur and every
+//! participant keeps taking steps, each instance must end up settled and created exactly once.
 
 use super::params::{InjectedBug, Params};
 use super::state::{ENGINES, Engine, Leadership, State, Work};

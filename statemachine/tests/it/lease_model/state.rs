@@ -42,7 +42,8 @@ pub(crate) enum Observed {
 pub(crate) struct Row {
     pub(crate) observed: Observed,
     pub(crate) id_known: bool,
-    /// Whether a probe has found no object. A second probe after `late_effect_ticks` is conclusive.
+    /// Whether a first probe has found no object. Absence is certain only if a second probe agrees
+    /// after `late_effect_ticks` has reached zero.
     pub(crate) seen_absent: bool,
     /// Remaining ticks during which a lost call may still take effect.
     pub(crate) late_effect_ticks: u8,
@@ -65,7 +66,8 @@ impl Row {
 pub(crate) struct Registration {
     pub(crate) incarnation: Index,
     pub(crate) live: bool,
-    /// Whether the engine is waiting for the response to this particular registration.
+    /// Whether this registration came from the request that the engine is waiting on, rather than
+    /// from an earlier request that the engine has given up on.
     pub(crate) awaited: bool,
 }
 
@@ -99,8 +101,8 @@ pub(crate) struct Call {
 pub(crate) struct Engine {
     /// The engine's current incarnation, or 0 while unregistered.
     pub(crate) incarnation: Index,
-    /// Whether a registration request is pending. The engine treats only an incarnation above
-    /// `floor` as the result of that request.
+    /// Whether the engine is waiting for a registration to complete. Only an incarnation above
+    /// `floor` counts as the response. Lower numbers belong to earlier registrations.
     pub(crate) registering: bool,
     pub(crate) floor: Index,
     /// Remaining lease ticks, on the engine's clock.
@@ -112,7 +114,7 @@ pub(crate) struct Engine {
     pub(crate) call: Option<Call>,
 }
 
-/// A leader's lease table.
+/// A leader's in-memory view of the two engines' leases. Each array is indexed by engine.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Leader {
     pub(crate) incarnation: [Index; 2],
@@ -168,7 +170,7 @@ pub(crate) struct Report {
 pub(crate) struct LateCall {
     pub(crate) instance: usize,
     pub(crate) token: Index,
-    /// Remaining ticks. 255 means unlimited.
+    /// The number of ticks during which the aborted call may still take effect. 255 means forever.
     pub(crate) ticks_left: u8,
 }
 
@@ -190,8 +192,8 @@ pub(crate) enum Violation {
     CreatedOverUnknown,
 }
 
-/// Records which situations the run has reached. A run that misses them has not exercised the
-/// protocol.
+/// Flags for rare situations that occurred on the path to this state. A model run must reach them
+/// to show that it has exercised the protocol's fault handling.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Reached {
     pub(crate) late_effect: bool,
@@ -300,7 +302,8 @@ impl State {
             if !engine.registering {
                 engine.floor = 0;
             }
-            // Discard a heartbeat response that cannot extend the lease now, because it never will.
+            // Drop an in-transit heartbeat response whose lease would end no later than the current
+            // lease. Both run down at the same rate, so the response can never become useful.
             let (lease, exact) = (engine.lease, params.computes_lease_correctly());
             engine.beat = engine.beat.filter(|beat| {
                 !exact || (beat.age + beat.quorum_age).saturating_add(lease) < LEASE_TICKS

@@ -109,7 +109,8 @@ impl State {
             steps.push(Step::Tick { slow: Some(engine) });
         }
         for leader in [0, 1] {
-            // A second heartbeat in the same tick would get the same response.
+            // Do not explore a second heartbeat in the same tick, because its response would be
+            // identical to the first.
             let fresh = local.beat.is_some_and(|beat| beat.age == 0);
             if !fresh && self.would_renew(params, leader, engine) {
                 steps.push(Step::Heartbeat { leader, engine });
@@ -465,7 +466,8 @@ impl State {
             local.registering = false;
             local.incarnation = registered.incarnation;
         } else if local.registering && !self.has_pending_registration(engine) {
-            // The request has finished without registering the engine, so the engine must retry.
+            // The registration request is no longer pending, yet the engine is not registered.
+            // Clear the flag so that the engine sends a new request.
             self.engines[engine].registering = false;
         }
     }

@@ -40,8 +40,8 @@ pub(crate) fn split<'a>(words: &[&'a str]) -> (Vec<&'a str>, ReportedScope) {
     (result, reported)
 }
 
-/// Runs `co_owner INSTANCE`, which shows whether an engine may call the provider to delete the
-/// instance's object.
+/// Runs `co_owner INSTANCE`, which prints whether another instance uses the same object. If so, an
+/// engine must not delete the object.
 pub(crate) fn co_owner(machine: &StateMachine, instance: &str) -> Vec<String> {
     vec![match machine.co_owner(InstanceId(number(instance))) {
         Some(other) => format!("instance {other} still uses the object"),

@@ -58,7 +58,8 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
             by_id_only: true,
             ..plain
         },
-        // A worker step, which has an undo function and cannot be updated in place.
+        // A step that a worker implements as a function and an undo function. Such a step cannot be
+        // updated in place, and can be probed only by id.
         "step" => TypeTraits {
             by_id_only: true,
             replace_only: true,
@@ -99,7 +100,8 @@ pub(crate) fn blob(text: &str) -> Blob {
     }
 }
 
-/// Computes a realm number by hashing `PLACE` in a resource's `=in_PLACE` content.
+/// If the resource `spec` contains `=in_PLACE`, hashes `PLACE` to a realm number, which stands for
+/// a region of the provider. Returns 0 otherwise.
 fn realm(spec: &str) -> u32 {
     let place = spec.split_once("=in_").map_or("", |(_, place)| place);
     place
