@@ -61,9 +61,9 @@ impl Guards {
         true
     }
 
-    /// Adds the hooks and restricted actions of all matching patterns to `meta`. A hook applies
-    /// only at the nesting level of its pattern. A restriction also applies to deeper levels that
-    /// a `*` matches.
+    /// Adds the hooks and restricted actions of every pattern that matches `resource` to `meta`.
+    /// For restricted actions, `*` also matches across nesting levels, so `web*` covers
+    /// `web/server`. For hooks, the pattern must have as many levels as the resource name.
     pub(crate) fn apply_to(&self, resource: &str, meta: &mut Meta) {
         if budget::spend(self.by_pattern.len()).is_err() {
             return;

@@ -17,7 +17,8 @@ const SECTIONS: &[&str] = &[
     "outputs",
 ];
 
-/// Accepted values of `heat_template_version`. A release name follows the date that it equals.
+/// Accepted values of `heat_template_version`. A release name, such as `newton`, is an alias for
+/// the date listed directly before it.
 pub(crate) const VERSIONS: &[&str] = &[
     "2013-05-23",
     "2014-10-16",

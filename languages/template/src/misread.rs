@@ -27,7 +27,8 @@ pub(crate) struct Misread {
     written: String,
     /// A description of the YAML value, for messages.
     read_as: String,
-    /// The most lenient expected type for which this scalar still gets a warning.
+    /// Determines where this scalar causes a warning: wherever this type or a stricter type is
+    /// expected.
     surprises: ExpectedType,
 }
 
@@ -43,7 +44,8 @@ impl Misread {
                 if written.eq_ignore_ascii_case("true") || written.eq_ignore_ascii_case("false") {
                     return None;
                 }
-                // In upper case these are more likely Norway and Ontario than booleans.
+                // Always warn about `NO` and `ON`. YAML parses them as booleans, but in upper case
+                // they are more likely the codes for Norway and Ontario.
                 let is_code = matches!(written, "NO" | "ON");
                 let surprises = if is_code {
                     ExpectedType::Anything

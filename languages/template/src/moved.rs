@@ -45,8 +45,8 @@ pub(crate) fn moved<'t>(
     }
     let mut moved = Moved::new();
     for (old, (new, entry)) in &written {
-        // Follow chains of renames. Each rename has its own entry, because a stack may have applied
-        // only some of them.
+        // Follow a chain such as `a` to `b` to `c` to its final name. Both `a` and `b` map to `c`,
+        // because a stack may currently use either name.
         let mut name = *new;
         for _ in 0..written.len() {
             match written.get(name) {

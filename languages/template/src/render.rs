@@ -56,7 +56,8 @@ impl TemplateRenderer {
         fragment: &str,
         out: &mut String,
     ) -> Result<(), RenderError> {
-        // Nested resources are declared by their parent's template or group.
+        // Skip resources inside nested templates and groups. The root template declares only their
+        // parent.
         if is_nested(name) {
             return Ok(());
         }

@@ -34,8 +34,9 @@ pub(crate) fn get_deferred_param(parts: &Value) -> Result<Value, String> {
     }
 }
 
-/// Returns a call whose evaluation fails with `message`. The call is a form of `get_param`, so that
-/// earlier releases can decode it.
+/// Returns an expression whose evaluation fails with `message`. The expression is encoded as a
+/// `get_param` call with a special argument, because earlier releases could not decode a new
+/// function.
 pub(crate) fn failure(message: String) -> Value {
     let arguments = Entries::from_iter([(ERROR.to_owned(), Value::Text(message))]);
     Value::call(Function::GetParam, Value::Map(arguments))
@@ -101,7 +102,8 @@ fn index(component: &Value, length: usize) -> Option<usize> {
 
 /// Wraps an unresolved value in a call that coerces it to `kind` once the value is known.
 pub(crate) fn defer_coercion(value: Value, kind: ParameterKind) -> Value {
-    // Strings need no wrapper, because property handling performs that conversion.
+    // Return the value of a string parameter unwrapped. The value is converted to a string anyway
+    // when a property uses it.
     let Some((type_name, _)) = KINDS
         .iter()
         .find(|(_, known)| *known == kind && kind != ParameterKind::String)

@@ -127,7 +127,8 @@ impl RepeatExpander<'_> {
     }
 
     fn zip(&mut self, lists: &[Vec<Value>], for_each: &Entries) -> Result<(), String> {
-        // Null lists are exempt from the length check, and make the result empty.
+        // All lists must have the same length. A null in place of a list is not an error, but makes
+        // the result empty.
         let mut lengths = for_each
             .values()
             .filter(|value| **value != Value::Null)

@@ -165,8 +165,8 @@ fn split_at_placeholders<'a>(
         if count == 0 {
             continue;
         }
-        // Each match adds up to two pieces, and the old list stays allocated while the new one is
-        // built.
+        // Estimate the peak memory for this placeholder. Each match adds up to two pieces, and the
+        // existing pieces count twice because `pieces` stays allocated while `next` is built.
         let piece_bytes = 2 * (pieces.len() + count) * size_of::<Piece<'_>>();
         budget::probe(piece_bytes)?;
         budget::spend_bytes(piece_bytes)?;

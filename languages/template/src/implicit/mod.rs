@@ -21,11 +21,13 @@ const DEPENDENCY_BYTES: usize = 64;
 /// The implicit dependency rules of a set of resource types.
 #[derive(Debug, Default)]
 pub(crate) struct ImplicitRules {
-    /// The dependent side of the rules, by resource type. Each entry holds the property path to
-    /// compare and the id of its counterpart in `first`.
+    /// For each resource type, the rules under which the type depends on other resources. An entry
+    /// holds the property path to read from the dependent resource, and the id of the path in
+    /// `first` whose value must match.
     after: BTreeMap<String, Vec<(PropertySelector, usize)>>,
-    /// The dependency side of the rules, by resource type. Each entry holds the property path to
-    /// compare and its id.
+    /// For each resource type, the rules under which other resources depend on the type. An entry
+    /// holds the property path to read from the dependency, and the id by which `after` refers to
+    /// that path.
     first: BTreeMap<String, Vec<(PropertySelector, usize)>>,
 }
 
@@ -101,8 +103,8 @@ impl ImplicitRules {
         self.first.contains_key(type_name)
     }
 
-    /// Returns the maximum number of resources traversed by any property path on the dependency
-    /// side of a rule.
+    /// Returns the largest number of resources that a rule visits to read a value from a potential
+    /// dependency. A property path visits several resources if it follows references, as in `a>b`.
     pub(crate) fn max_hops(&self) -> usize {
         let selectors = self.first.values().flatten();
         selectors
@@ -124,7 +126,8 @@ impl ImplicitRules {
             .collect()
     }
 
-    /// Returns, for each rule, the property values by which dependents can match `resource`.
+    /// For each rule under which other resources can depend on `resource`, returns the values that
+    /// the rule selects from `resource`. A resource with a matching value becomes a dependent.
     pub(crate) fn offered_values(
         &self,
         resource: Resource<'_>,

@@ -8,7 +8,8 @@ use serde_json::Value as Json;
 
 /// Maximum size of a compared value, in bytes. Ids, names and resource references are shorter.
 const MAX_VALUE_BYTES: usize = 4096;
-/// Number of body bytes whose parsing costs about as much as one lookup.
+/// Parsing this many bytes of a resource body counts as one step of work, about the cost of looking
+/// up a resource.
 const BYTES_PER_STEP: usize = 64;
 
 /// Looks up a body by resource name. Returns `None` if the resource has no definition.
@@ -32,7 +33,8 @@ struct Step {
 #[derive(Debug, Default)]
 pub(super) struct Selection {
     pub(super) values: BTreeSet<String>,
-    /// The cost of reading referenced resources, in lookups.
+    /// The work spent on reading referenced resources. A step is about the cost of looking up a
+    /// resource.
     pub(super) steps: usize,
 }
 

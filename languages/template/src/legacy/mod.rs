@@ -86,7 +86,8 @@ struct Translator<'t> {
     /// Resource names, used to decide whether a `Ref` refers to a resource or a parameter.
     resources: BTreeSet<&'t str>,
     mappings: Option<NodeRef<'t>>,
-    /// Maximum number of nodes that inlining mappings may add.
+    /// Maximum number of syntax nodes that the translation may add by copying the `Mappings`
+    /// section into `Fn::FindInMap` calls.
     max_added_nodes: usize,
     is_too_large: bool,
 }
@@ -134,7 +135,8 @@ pub(crate) fn legacy_source(tree: &Tree) -> Option<String> {
     let root = tree.root();
     let is_legacy = |(key, _): &(&str, &str)| root.get(key).is_some();
     let is_legacy = root.get("heat_template_version").is_none() && VERSIONS.iter().any(is_legacy);
-    // Every node takes at least one byte of JSON, so a larger tree need not be converted.
+    // Skip the conversion if the node count alone exceeds the byte limit, because every node takes
+    // at least one byte of JSON.
     let may_fit = root.span() as usize <= MAX_LEGACY_BYTES;
     let text = (is_legacy && may_fit).then(|| json(root).to_string())?;
     (text.len() <= MAX_LEGACY_BYTES).then_some(text)

@@ -284,7 +284,8 @@ fn parse_named_constraint(
         }
         "allowed_pattern" => {
             let pattern = reporter.text(value, path)?;
-            // Escaped backslashes are removed first, because `\\N{2}` has no named character.
+            // Detect Python's named characters, `\N{…}`. Remove escaped backslashes first, because
+            // `\\N{2}` is just a literal backslash followed by two `N`s.
             if pattern.replace(r"\\", "").contains(r"\N{") {
                 let message = "the pattern is not checked, because named characters (\\N{…}) are \
                                not supported; write the character itself, or \\uXXXX";

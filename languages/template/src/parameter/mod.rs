@@ -60,8 +60,8 @@ impl ParameterKind {
         }
     }
 
-    /// Filters `misread` to the scalars whose YAML interpretation is probably unintended for this
-    /// type.
+    /// Returns the items of `misread` that YAML probably parsed differently than the user intended
+    /// for this parameter type. An example is `0644` in a string parameter, which becomes 420.
     fn unintended_scalars(self, misread: &[Misread]) -> impl Iterator<Item = &Misread> {
         let expected = self.expected_scalar();
         let surprises =
@@ -70,7 +70,9 @@ impl ParameterKind {
     }
 }
 
-/// Converts an item of a list property. A map becomes the items that `Fn::MemberListToMap` reads.
+/// Converts an item of a list that is passed to a nested template. A map becomes a
+/// `.member.INDEX.KEY=VALUE` string per entry, the format that `Fn::MemberListToMap` reads. Null
+/// becomes an empty string.
 fn flatten_list_item((index, item): (usize, Json)) -> Vec<Json> {
     match item {
         Json::Null => vec!["".into()],

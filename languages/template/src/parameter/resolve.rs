@@ -54,7 +54,8 @@ pub(crate) struct Parameters {
     misread: BTreeMap<String, Vec<Misread>>,
     /// Values that depend on unresolved resources. Only nested templates receive such values.
     expressions: BTreeMap<String, Value>,
-    /// The `json` parameters. A string stored for such a parameter is JSON text.
+    /// The names of the parameters of type `json`. If the stored value of such a parameter is a
+    /// string, the string must be parsed as JSON before use.
     json_names: BTreeSet<String>,
     /// Whether a source of parameter values was invalid. Missing values are then not reported,
     /// because that source may have contained them.
@@ -384,7 +385,9 @@ fn resolve_one(
     }
     is_valid.then(|| ParameterValue {
         value: match (declaration.kind, &value) {
-            // An update coerces the stored value again, so a JSON string or null stays encoded.
+            // Store a `json` parameter in its original form if it parses to a string or null. The
+            // next update parses the stored value again, which would corrupt an already decoded
+            // value.
             (ParameterKind::Json, Value::Text(_) | Value::Null) => json.clone(),
             _ => value.to_json(),
         },
@@ -442,7 +445,8 @@ pub(super) fn coerce(json: &Json, kind: ParameterKind) -> Result<Value, &'static
     match kind {
         ParameterKind::String => Ok(Value::Text(python_str(json))),
         ParameterKind::Number => match json {
-            // A boolean is a number in Python.
+            // Accept a boolean as a number, as Heat does, because Python's `bool` is an integer
+            // type.
             Json::Number(_) | Json::Bool(_) => Ok(Value::from_json(json)),
             Json::String(text) => exact_number(text),
             _ => Err("a number"),

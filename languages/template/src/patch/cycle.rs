@@ -134,8 +134,9 @@ impl SearchFrontier {
         }
     }
 
-    /// Expands the next resource. Returns `None` if this side is exhausted, `Some(Some(name))` if
-    /// the two sides meet at `name`, and `Some(None)` otherwise.
+    /// Advances this half of the bidirectional search by visiting the neighbours of the next
+    /// resource. Returns `None` if no resources remain, `Some(Some(name))` if `other` has also
+    /// reached `name`, and `Some(None)` if the search must continue.
     fn step(
         &mut self,
         neighbours: impl Fn(&str) -> Vec<String>,
@@ -154,7 +155,8 @@ impl SearchFrontier {
         Some(None)
     }
 
-    /// Returns the path from `name` back to the start of this side.
+    /// Returns the path from `name` back to the resource at which this half of the bidirectional
+    /// search started.
     fn path_from(&self, name: &str) -> Vec<String> {
         let mut path = vec![name.to_owned()];
         let mut at = name;

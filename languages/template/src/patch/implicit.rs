@@ -80,8 +80,8 @@ fn find(
     let limit = stack.scope.limits.implicit_dependencies;
     let pairs = rules.pairs(after(), all().chain(stored), &bodies, limit);
     let pairs = pairs.map_err(|exceeded| LimitExceeded {
-        // A stored resource has no position in the patch, so report the error at a compiled
-        // resource.
+        // An index beyond `resources` denotes a stored resource, which has no source position in
+        // the patch. Report the error at the last compiled resource instead.
         resource: exceeded.resource.min(resources.len() - 1),
         ..exceeded
     })?;
@@ -111,8 +111,9 @@ struct Candidates<'x> {
 }
 
 impl<'x> Candidates<'x> {
-    /// Collects the existing dependencies of the `after` resources, and the resources that
-    /// reference the same targets.
+    /// Collects the stored resources on which the resources in `after` may depend implicitly. The
+    /// candidates are their existing dependencies, and other resources that reference the same
+    /// targets.
     fn of<'r>(
         stack: &'x PatchedStack<'x>,
         after: impl Iterator<Item = Resource<'r>>,

@@ -41,7 +41,8 @@ use touched::AffectedResources;
 /// Compiles a patch document, or returns all problems found.
 pub fn compile_patch(input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
     budget::metered(input.limits, || {
-        // A document has fewer nodes than bytes, so this credit covers the cost of parsing.
+        // Raise the step limit by a step per byte of the patch. That is enough to parse the patch,
+        // which has fewer nodes than bytes.
         budget::credit(input.patch.text.len() as u64);
         let mut collector = Collector::new(input.limits.problems);
         let compiled = compile_into(input, &mut collector);

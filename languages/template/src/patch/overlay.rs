@@ -61,8 +61,8 @@ impl Neighbours for Overlay<'_, '_, '_> {
         }
     }
 
-    /// Returns only the resources being compiled. Scanning the whole stack for a suggestion would
-    /// be too slow.
+    /// Returns the candidate names for spelling suggestions. Lists only the resources being
+    /// compiled, because scanning the whole stack would be too slow.
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_> {
         Box::new(self.outlines.iter().map(|outline| outline.name))
     }

@@ -189,7 +189,8 @@ impl FakeStack {
         whole.head = patch.head.unwrap_or(whole.head);
         whole.parameters = patch.parameters.unwrap_or(whole.parameters);
         whole.outputs = patch.outputs;
-        // Warnings refer to the original source, which is not stored.
+        // Drop the warnings before comparing. They refer to the original source text, so compiling
+        // the stored template cannot reproduce them.
         whole.warnings.clear();
         whole
     }

@@ -62,8 +62,8 @@ impl AffectedResources {
             let dependents = stack.input.view.dependents_of(name);
             open.extend(dependents.into_iter().filter(stays));
         }
-        // Only the resulting state matters here. Problems in these resources are reported when they
-        // are compiled.
+        // Discard diagnostics here. This pass only needs each resource's type and whether the
+        // resource is enabled; problems are reported later, when the resource is compiled.
         let mut silent = Collector::new(0);
         let source = silent.source("");
         let mut compiler = stack.compiler(&mut silent, source);

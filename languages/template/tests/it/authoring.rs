@@ -677,7 +677,8 @@ outputs: { o: { value: { list_concat_unique: [[b, a], [b]] } } }
     let second = compile_ok(&stored, &[]);
     assert_eq!(second.resources, first.resources);
     assert_eq!(second.outputs, first.outputs);
-    // Early releases wrote no leading null and kept the last duplicate.
+    // New sources store a leading null, which means "keep the first duplicate". A body from an
+    // early release lacks the null, and must still keep the last duplicate.
     assert!(
         first.resources[0]
             .fragment

@@ -467,8 +467,8 @@ fn evaluation_at_run_time_is_charged_to_one_budget() {
 fn cancellation_interrupts_a_running_expression() {
     let budget = Arc::new(std::sync::OnceLock::<Budget>::new());
     let running = Arc::clone(&budget);
-    // Only the YAQL expression requests more than a megabyte, so this cancels the budget while it
-    // is running.
+    // Cancel the budget on the first memory request above 1 MiB. Only the YAQL expression requests
+    // that much, so the cancellation arrives while the expression is being evaluated.
     let cancel = move |bytes| {
         if bytes > 1 << 20 {
             running.get().unwrap().cancel();

@@ -78,7 +78,8 @@ impl Lookup for ConstantLookup {
 
 #[test]
 fn maximum_nesting_is_accepted_and_deeper_nesting_is_rejected() {
-    // The root, `outputs` and `o` account for three levels.
+    // The root map, `outputs` and `o` use three levels of the nesting limit, which leaves 125 for
+    // the value.
     let nested = |levels: usize| {
         format!(
             "{HEAD}outputs: {{o: {{value: {}1{}}}}}\n",
@@ -97,7 +98,8 @@ fn maximum_nesting_is_accepted_and_deeper_nesting_is_rejected() {
 
 #[test]
 fn deepest_configurable_nesting_is_stored_and_rendered() {
-    // The root, `resources`, `a` and `metadata` account for four levels.
+    // Subtract the four levels that enclose the value: the root map, `resources`, `a` and
+    // `metadata`.
     let levels = Limits::MAX_NESTING - 4;
     let nested = |levels: usize| format!("{}1{}", "[".repeat(levels), "]".repeat(levels));
     let template = |properties: &str, metadata: &str| {

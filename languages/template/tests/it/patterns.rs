@@ -102,8 +102,8 @@ fn syntax_that_only_python_has_is_translated() {
     }
 }
 
-/// Heat rejects this input because it considers only the first match, which does not span the whole
-/// input.
+/// Unlike Heat, accept `ab` for the pattern `a|ab`. Heat considers only the first match, `a`, and
+/// rejects the input because that match is too short.
 #[test]
 fn any_full_match_is_accepted() {
     for pattern in ["a|ab", "(?=a)(a|ab)"] {

@@ -1,4 +1,5 @@
-//! Derives from a plan the actions that the state machine takes together with the difference.
+//! Converts a Terraform plan to explicit actions on instances, such as forced replacements. The
+//! state machine receives these actions together with the changed definitions.
 
 use std::collections::{HashMap, HashSet};
 
@@ -16,16 +17,20 @@ use super::{
 };
 use crate::submit::{StackReader as _, SubmitError};
 
-/// Maximum number of instances and resources in the steps of a plan, and of skipped instances. A
-/// single log entry evaluates all of them, and the stack's row stores them.
+/// Maximum number of instances and resources that a plan can list in its ordering steps or as
+/// skipped. The limit is needed because all of them are evaluated in a single log entry, and stored
+/// in the stack's database row.
 const MAX_ORDERED_ACTIONS: usize = 10_000;
 
-/// Maximum number of dependencies between the steps of a plan, which the stack's row stores too.
+/// Maximum number of dependencies between the steps of a plan. The dependencies take space both in
+/// the log entry and in the stack's database row.
 const MAX_STEP_DEPENDENCIES: usize = 200_000;
 
-/// Returns the actions that `difference` alone would not cause or consent to.
+/// Returns the planned actions that the state machine must be given explicitly, because the changed
+/// definitions in `difference` would not trigger or authorize them.
 ///
 /// # Errors
+///
 /// Returns an error if the actions do not fit in one log entry.
 pub(super) fn planned_actions(
     replica: &Replica,
@@ -56,8 +61,9 @@ pub(super) fn planned_actions(
                 actions.destroy.push(id)
             }
             InstanceAction::Replace { is_forced: true } => actions.taint.push(id),
-            // Leave the decision to the provider. The old object then stays usable if the create
-            // fails and the change is reverted.
+            // For a create-first replacement, request an update and approve destroying the object,
+            // so that the provider itself decides to replace it. The old object then stays usable
+            // if the create fails and the change is reverted.
             InstanceAction::Replace { .. } if creates_first => {
                 actions.destroy.push(id);
                 actions.update.push(id);
@@ -65,7 +71,8 @@ pub(super) fn planned_actions(
             InstanceAction::Replace { .. } => actions.replace.push(id),
             InstanceAction::Update if is_redefined => drop(redefined.insert(id)),
             InstanceAction::Update => actions.update.push(id),
-            // The update writes nothing, but stores the refreshed attributes for the dependents.
+            // The object has drifted but needs no change. Schedule an update anyway: it leaves the
+            // object untouched, and stores the refreshed attributes for the dependents to read.
             InstanceAction::Unchanged if planned.drift.is_some() => actions.update.push(id),
             _ => {}
         }
@@ -79,7 +86,8 @@ pub(super) fn planned_actions(
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
     };
     actions.restore = restored(replica, stack, plan, is_declared);
-    // A restored block may have the definition that its object already matches.
+    // Request the update explicitly for an instance whose deletion is cancelled. The newly declared
+    // definition may equal the definition that was last applied, and would then trigger no update.
     let restored_updates = actions.restore.iter().filter(|id| redefined.contains(id));
     actions.update.extend(restored_updates);
     actions.skip = skipped(replica, stack, plan);
@@ -91,7 +99,8 @@ pub(super) fn planned_actions(
     Ok(actions)
 }
 
-/// Returns the instances whose unfinished deletion ends, because the plan counts on their objects.
+/// Returns the instances whose unfinished deletion must be cancelled, because the plan assumes that
+/// their objects continue to exist.
 fn restored(
     replica: &Replica,
     stack: &StoredStack,
@@ -113,8 +122,9 @@ fn restored(
     used.filter(is_restorable).collect()
 }
 
-/// Returns the instances that the plan does not cover, and whose inputs this plan or an earlier
-/// partial plan may change.
+/// Returns the instances that the state machine must leave unchanged during a partial (for example,
+/// targeted) plan. These instances are outside the plan, but reference values that this plan or an
+/// earlier partial plan may change.
 fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> Vec<InstanceId> {
     if plan.retained.is_empty() {
         return Vec::new();
@@ -165,7 +175,8 @@ fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
     Err(SubmitError::Argument(message))
 }
 
-/// Returns whether the resource's body changes, and whether its replacement is created first.
+/// Compares the stored definition of `name` with `new`. Returns two flags: whether the body
+/// changes, and whether a replacement is created before the old object is deleted.
 fn compare(
     replica: &Replica,
     stack: StackId,
@@ -182,10 +193,11 @@ fn compare(
     )
 }
 
-/// Rejects a targeted plan that omits an object whose deletion is unfinished. The change would
-/// resume that deletion, even if the configuration declares the object again.
+/// Rejects a targeted plan if an object outside its targets has an unfinished deletion. Applying
+/// the plan would resume that deletion without showing it, even if the configuration declares the
+/// object again.
 ///
-/// Deposed objects are exempt, because every plan lists them.
+/// Deposed objects are exempt, because every plan lists them regardless of its targets.
 pub(super) fn check_unfinished_deletions_are_targeted(
     replica: &Replica,
     stack: &StoredStack,

@@ -11,8 +11,9 @@ use super::{
 };
 use crate::submit::PAGE;
 
-/// Returns the blocks of a plan. `removed` holds the names that the change removes, and
-/// `creates_first` the instances whose replacement is created first.
+/// Groups the plan's actions by configuration block, so that they can be ordered. `removed` holds
+/// the names of the resources that the change removes. `creates_first` holds the instances whose
+/// replacement is created before they are deleted.
 pub(super) fn collect(
     replica: &Replica,
     stack: &StoredStack,
@@ -67,8 +68,9 @@ struct Collector<'a> {
 }
 
 impl<'a> Collector<'a> {
-    /// A resource that belongs to no block of `graph` gets a block without actions, which only passes
-    /// on its dependencies.
+    /// Creates an empty `Block` for each block of `graph`, and assigns the stored instances to
+    /// these blocks. A resource outside `graph` gets an extra block without actions, so that
+    /// dependency chains through that resource are preserved.
     fn new(graph: &'a BlockGraph, stack: &StoredStack) -> Self {
         let blocks = graph.dependencies.iter().map(|dependencies| Block {
             dependencies: dependencies.clone(),
@@ -93,8 +95,8 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Adds the dependencies of a stored instance, and its deletion if the instance is deposed or
-    /// `is_deleted`.
+    /// Adds the dependencies of `stored` to its block. Also adds a deletion to the block if the
+    /// instance is deposed or `is_deleted` is set.
     fn add_stored(&mut self, state: &StateMachine, stored: &StoredInstance, is_deleted: bool) {
         let Some(instance) = state.instance(InstanceId(stored.id)) else {
             return;

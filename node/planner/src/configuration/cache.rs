@@ -1,8 +1,9 @@
-//! Remembers the module instances that recent plans found unchanged.
+//! Caches the Terraform module instances in which recent plans found no changes, so that later
+//! plans can skip them.
 //!
-//! An entry is dropped when any row of its module instance is written, whether by an apply, a drift
-//! check or an operator. The [`ConfigurationPlanner`](super::ConfigurationPlanner) checks that the
-//! configuration still yields the same resources.
+//! An entry is dropped when any stored state of its module instance is written, whether by an
+//! apply, a drift check or an operator. This cache does not detect edits to the configuration; the
+//! [`ConfigurationPlanner`](super::ConfigurationPlanner) checks for those.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet, VecDeque},
@@ -20,11 +21,12 @@ use crate::submit::PAGE;
 
 /// Maximum estimated size of the cache in bytes. The least recently planned stacks are evicted.
 const MAX_BYTES: usize = 128 << 20;
-/// Estimated size of an entry, and of each of its blocks, in bytes.
+/// Estimated memory usage of a cached module in bytes. Each block of the module adds `BLOCK_BYTES`.
 const ENTRY_BYTES: usize = 512;
 const BLOCK_BYTES: usize = 128;
 
-/// The start of the names in child modules, after the prefix of their parent.
+/// Marks a resource as belonging to a child module, when this text directly follows the parent
+/// module's prefix in the resource's name.
 const CHILD: &str = "module.";
 
 /// The unchanged module instances of each stack.
@@ -40,16 +42,19 @@ pub(crate) struct ModuleCache {
 pub(super) struct CachedModules {
     stack: StackId,
     feature_level: u32,
-    /// The log index up to which writes are accounted for.
+    /// The log index at which the cached entries were last known to be valid. Later writes may have
+    /// invalidated some entries.
     index: u64,
     entries: BTreeMap<Text, Arc<Entry>>,
 }
 
 struct Entry {
     module: UnchangedModule,
-    /// The sorted ids of the instances. A deleted instance has no name.
+    /// The sorted ids of the module's instances. Used to detect deletions, because a deleted
+    /// instance can no longer be matched by name.
     ids: Vec<u64>,
-    /// Whether the entry covers every resource of the module instance, except in child modules.
+    /// Whether all of the module instance's own resources are cached as unchanged, instead of only
+    /// some blocks. Child modules are not considered.
     is_whole: bool,
 }
 
@@ -59,7 +64,8 @@ impl ModuleCache {
         Self { stacks, mode }
     }
 
-    /// Returns the entries whose rows are unchanged. Must be called before the stack is read.
+    /// Returns the cached modules of `stack` whose stored state has not been written since they
+    /// were cached. Must be called before the stack is read for the plan.
     pub(super) fn get(&self, replica: &Replica, stack: StackId) -> CachedModules {
         let mut current = replica.read_at(|state, index| CachedModules {
             stack,
@@ -114,7 +120,8 @@ impl CachedModules {
         self.entries.clear();
     }
 
-    /// If the resource `name` is omitted, returns a name up to which all resources are omitted.
+    /// Lets a scan in name order skip cached resources. If `name` belongs to a cached module,
+    /// returns a name `end` such that all resources from `name` through `end` can be skipped.
     pub(super) fn omitted_through(&self, name: &Text) -> Option<Text> {
         let (prefix, block) = split_name(name);
         let entry = self.entries.get(prefix)?;
@@ -129,7 +136,8 @@ impl CachedModules {
         Some(end.into())
     }
 
-    /// Adds the plan's unchanged modules, except those whose stored definitions differ.
+    /// Caches the modules that `plan` reports as unchanged. Skips a module if `difference` or a
+    /// planned action affects any of its resources.
     pub(super) fn extend(
         &mut self,
         stack: &StoredStack,

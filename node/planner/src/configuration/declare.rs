@@ -26,7 +26,8 @@ use crate::submit::{
     rollback::restore_resource,
 };
 
-/// The inputs of a difference, besides the compiled configuration.
+/// Compares a compiled Terraform configuration with the stored stack, and builds the `Difference`
+/// between them.
 pub(super) struct Declarer<'a> {
     pub(super) compiler: &'a Compiler,
     pub(super) stored: &'a dyn StackReader,
@@ -88,7 +89,8 @@ impl Declarer<'_> {
         Ok(difference)
     }
 
-    /// Compares `declared` with only those stored resources that the plan has read.
+    /// Computes the difference for an incremental plan. Compares `declared` only with the resources
+    /// that were loaded into `stack`, so that skipped modules do not appear to be removed.
     fn for_partial_stack(
         &self,
         current: &CurrentStack,
@@ -114,7 +116,8 @@ impl Declarer<'_> {
             let reason = match planned.action {
                 InstanceAction::Forget => continue,
                 _ if !declared.contains(name) => "the configuration does not declare the resource",
-                // A plan cannot consent to the replacement of an instance that has no id yet.
+                // Reject an import that the same plan would replace. Replacements are approved by
+                // instance id, and the instance gets its id only when the import is committed.
                 InstanceAction::Replace { .. } => {
                     "the same plan would replace the object; import it with a configuration that \
                      matches the object, and change the configuration afterwards"
@@ -156,7 +159,9 @@ impl Declarer<'_> {
             let Some(old) = old.filter(|old| *old != new && declared.contains(new)) else {
                 continue;
             };
-            // The state machine would ignore such a move, and delete or overwrite the object.
+            // Reject a move whose new address is already in use, or whose old address is still
+            // declared. The state machine would ignore such a move, and then delete or overwrite
+            // the object.
             if stack.declared.contains(new) || declared.contains(old) {
                 return Err(SubmitError::Argument(format!(
                     "cannot move {old} to {new}: the stack declares the new address already, or \
@@ -169,7 +174,8 @@ impl Declarer<'_> {
         Ok(moves)
     }
 
-    /// Removes the ordering edges from retained resources to the resources that the change removes.
+    /// Removes dangling `depends_on` entries. The resources in `retained` keep their stored
+    /// definitions, which may still depend on resources that this change removes.
     fn drop_removed_dependencies(
         &self,
         stack: StackId,
@@ -197,7 +203,8 @@ impl Declarer<'_> {
     }
 }
 
-/// Returns whether no object needs the provider secrets that were kept from earlier revisions.
+/// Returns whether all objects use provider secrets that the current revision declares. If so, the
+/// secrets retained from earlier revisions are no longer needed.
 fn uses_only_declared_secrets(stack: &StoredStack) -> bool {
     let declared = stack.parameters.iter().filter(|(_, value)| !value.given);
     let declared: ParameterValues = declared

@@ -12,10 +12,11 @@ pub struct PlanningHost {
     pub members: Vec<(u64, String)>,
 }
 
-/// Returns the host that must plan a stack, or `None` if the member on `own_host` plans the stack.
+/// Returns the host that must plan a stack, or `None` if that host is `own_host`.
 ///
-/// A stack stays on its `pinned` host while a member runs there, even if that member is down. Any
-/// other stack may become pinned to the host that plans it, so that host needs an engine.
+/// `pinned` is the host of the stack's working directory. That host is chosen as long as a cluster
+/// member is registered there, even if the member is down. Otherwise, a host with an engine is
+/// chosen, preferably `own_host`, because the plan may pin the stack to that host.
 pub(crate) fn planning_host(
     replica: &Replica,
     pinned: Option<&str>,
@@ -40,10 +41,11 @@ pub(crate) fn planning_host(
 }
 
 impl PlanningHost {
-    /// Selects the host that plans a stack under `policy`, or `None` for `own_host`.
+    /// Selects the host that plans a stack, among the pool of hosts that `policy` allows. Returns
+    /// `None` if the selected host is `own_host`.
     ///
-    /// Fails if the stack is pinned to a host outside the pool. Moving the stack would recreate the
-    /// files that the stack has on that host.
+    /// Fails if the stack's working directory is `pinned` to a host outside the pool, because
+    /// moving the stack would recreate the files that the stack has on that host.
     pub(crate) fn select(
         replica: &Replica,
         policy: &Policy,

@@ -1,7 +1,9 @@
-//! Plans a configuration without the module instances that are known to be unchanged.
+//! Speeds up the plan of a Terraform configuration by skipping module instances that are known to
+//! be unchanged.
 //!
-//! The first attempt omits every cached module instance. The planner names the instances that it
-//! needs after all, and the next attempt includes them. Any error leads to a full plan.
+//! The first attempt skips every cached module instance. If the `ConfigurationPlanner` turns out to
+//! need some of them, it returns their names, and the next attempt includes them. Any error causes
+//! a fallback to a full plan.
 
 use std::collections::{BTreeSet, HashSet};
 
@@ -18,11 +20,13 @@ use super::{
 };
 use crate::submit::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, SubmitError};
 
-/// Maximum number of incremental attempts: to find the changed modules, to find the modules that
-/// order their deletions, to plan, and one spare.
+/// Maximum number of attempts at an incremental plan. The first attempt finds the changed modules,
+/// the second finds the modules needed to order their deletions, and the third produces the plan.
+/// The fourth is a spare.
 const MAX_ATTEMPTS: usize = 4;
 
-/// Minimum number of instances that a plan omits, because each attempt configures the providers.
+/// An incremental plan is used only if it skips at least this many instances. Smaller savings do
+/// not pay for the extra attempts, each of which configures the providers again.
 const MIN_OMITTED_INSTANCES: usize = 500;
 
 impl ConfigurationSources<'_> {
@@ -55,7 +59,8 @@ impl ConfigurationSources<'_> {
         Ok(prepared)
     }
 
-    /// If the plan can be incremental, returns the stack and the minimum number of instances to omit.
+    /// Returns `None` if the job needs a full plan. Otherwise, returns the stack and the minimum
+    /// number of instances that an incremental plan must skip to be worthwhile.
     fn eligibility<'j>(&self, job: &'j Job<'_>) -> Option<(&'j CurrentStack, usize)> {
         let (header, current) = (&job.received.header, job.base.as_ref()?);
         let settings = header.configuration.as_ref()?;
@@ -75,7 +80,8 @@ impl ConfigurationSources<'_> {
         is_eligible.then_some((current, minimum))
     }
 
-    /// Returns `None` if a full plan is needed. Removes the included modules from `cached`.
+    /// Plans the job while skipping the modules in `cached`. Modules that turn out to be needed are
+    /// removed from `cached`. Returns `None` if a full plan is required.
     fn plan_incrementally(
         &self,
         job: &Job<'_>,
@@ -117,7 +123,7 @@ impl ConfigurationSources<'_> {
         Ok((prepared.complete()?, stack.unwrap_or_default()))
     }
 
-    /// Returns whether no instance that was read depends on an omitted instance.
+    /// Returns whether the partially loaded `stack` contains all dependencies of its own instances.
     fn is_closed(&self, stack: &StoredStack) -> bool {
         let read: HashSet<u64> = stack.instances.iter().map(|it| it.id).collect();
         stack.instances.chunks(PAGE).all(|page| {
@@ -160,8 +166,9 @@ impl ConfigurationSources<'_> {
     }
 }
 
-/// Separates a difference from its steps, whose numbering is arbitrary. Each step is described by
-/// its actions and by the actions that the step waits for.
+/// Puts a difference into a form that can be compared for equality. Step numbers are arbitrary, so
+/// the steps are returned separately, each described by its actions and the actions that it waits
+/// for.
 fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSet<String>)>) {
     let mut difference = difference.clone();
     let steps = match &mut difference.consent {

@@ -1,8 +1,9 @@
 //! The interface to the component that plans Terraform configurations.
 //!
-//! A configuration cannot be compiled without planning it, because its instances depend on data
-//! sources and on existing objects. The planner supplies the stored stack, and turns the result into
-//! log entries. The planner knows nothing about the language.
+//! A configuration cannot be compiled without being planned, because its instances depend on data
+//! sources and existing objects. A `ConfigurationPlanner` therefore does both. This crate supplies
+//! the stored stack and turns the result into log entries, without any knowledge of the Terraform
+//! language.
 
 use std::any::Any;
 use std::collections::{BTreeMap, BTreeSet};
@@ -28,7 +29,8 @@ pub trait ConfigurationPlanner: Send + Sync {
         request: &ConfigurationRequest<'_>,
     ) -> Result<Attempt<ConfigurationPlan>, SubmitError>;
 
-    /// Returns the host of a stack's working directory, if the stack with this head needs one.
+    /// Returns the host that holds the stack's working directory, or `None` if the stack needs no
+    /// such directory. `head` is the stack's stored source, without its resources.
     fn pinned_host(&self, head: &str) -> Option<String>;
 }
 
@@ -45,14 +47,15 @@ pub struct ConfigurationRequest<'a> {
     pub host: &'a str,
     /// `None` if the stack does not exist.
     pub stack: Option<&'a StoredStack>,
-    /// `None` without a cluster.
+    /// Reads the outputs of other stacks. `None` if the configuration is planned without a cluster.
     pub output_reader: Option<&'a dyn OutputReader>,
     pub limits: &'a Limits,
     pub policy: &'a Policy,
     pub sandbox: &'a Sandbox,
     /// If set, the plan reports its [`ConfigurationPlan::unchanged_modules`].
     pub incremental: Option<Incremental<'a>>,
-    /// The record of a plan whose time, random values and data sources this plan repeats.
+    /// The record of an earlier plan. If set, this plan reuses that plan's timestamp, random values
+    /// and data source results.
     pub repeats: Option<&'a [u8]>,
 }
 
@@ -69,17 +72,20 @@ pub enum IncrementalPlans {
 /// The additional inputs of an incremental plan.
 #[derive(Clone, Copy, Default)]
 pub struct Incremental<'a> {
-    /// The resources that are missing from the [`StoredStack`]. Their rows have not been written
-    /// since a plan reported them as unchanged.
+    /// The modules whose resources were not loaded into the [`StoredStack`]. An earlier plan found
+    /// them unchanged, and their stored state has not been written since.
     pub omitted: &'a [&'a UnchangedModule],
-    /// The [`Retry::progress`] of the previous attempt.
+    /// Private state that the previous planning attempt returned in [`Retry::progress`], passed
+    /// back unchanged. `None` on the first attempt.
     pub progress: Option<&'a (dyn Any + Send + Sync)>,
 }
 
-/// Resources of a module instance that have no actions, and on which no other resource depends.
+/// The resources of a Terraform module instance that a later plan may skip: they need no actions,
+/// and no other resource depends on them.
 #[derive(Debug)]
 pub struct UnchangedModule {
-    /// The prefix and the blocks of the resources' names. See [`split_name`].
+    /// The module's prefix in resource names, such as `module.a[0]/`. `blocks` lists the unchanged
+    /// blocks under this prefix, such as `b.c`. See [`split_name`].
     pub prefix: String,
     pub blocks: Arc<BTreeSet<String>>,
     pub instances: usize,
@@ -94,14 +100,16 @@ pub fn split_name(name: &str) -> (&str, &str) {
     (prefix, own.split_once('[').map_or(own, |(block, _)| block))
 }
 
-/// The result of planning with omitted modules.
+/// The result of an attempt to plan while skipping unchanged modules: either a complete plan, or a
+/// request to retry with some of the skipped modules included.
 pub enum Attempt<T> {
     Complete(T),
     Incomplete(Retry),
 }
 
 impl<T> Attempt<T> {
-    /// Returns the result of a request that omits no module.
+    /// Unwraps the result of a planning attempt that skipped no modules, and therefore cannot need
+    /// a retry.
     ///
     /// # Errors
     ///
@@ -116,17 +124,17 @@ impl<T> Attempt<T> {
 
 /// A request to plan again with fewer omitted modules.
 pub struct Retry {
-    /// The prefixes of the modules to include.
+    /// The skipped modules that the next attempt must plan, identified by their name prefixes.
     pub needed: Vec<String>,
     pub progress: Box<dyn Any + Send + Sync>,
 }
 
-/// The use of a plan.
+/// Whether a plan is computed only to be shown, or to be applied.
 #[derive(Clone, Copy)]
 pub enum Purpose<'a> {
     Preview,
-    /// The plan is committed, provided that it agrees with the [`ConfigurationPlan::record`] of the
-    /// reviewed preview.
+    /// The plan is to be applied. `record` is the [`ConfigurationPlan::record`] of the preview that
+    /// the user reviewed, and the new plan is committed only if it agrees with that record.
     Apply {
         record: &'a [u8],
     },
@@ -144,7 +152,7 @@ pub struct StoredStack {
     /// When drift detection last read all objects, in milliseconds since the Unix epoch. `None` if
     /// that result is missing or older than the stack's drift check interval allows.
     pub observed_ms: Option<u64>,
-    /// The text of the head.
+    /// The stack's head: the part of its stored source that belongs to no resource.
     pub head: String,
     pub parameters: ParameterValues,
     /// The name and encoded body of each output.
@@ -179,7 +187,8 @@ pub struct StoredInstance {
     pub is_tainted: bool,
     /// Whether an earlier revision has removed the resource or is replacing the object.
     pub awaits_deletion: bool,
-    /// Whether a call to delete the object has an unknown outcome. No plan can end such a deletion.
+    /// Whether a call to delete the object has an unknown outcome. A plan cannot cancel such a
+    /// deletion and keep the object.
     pub is_deletion_unknown: bool,
     /// Whether the instance matches its definition, and no action is pending or running.
     pub is_settled: bool,
@@ -204,11 +213,14 @@ pub struct ConfigurationPlan {
     /// The instances that have an action, have moved or have drifted.
     pub instances: Vec<PlannedInstance>,
     pub blocks: BlockGraph,
-    /// The planned modules that the next plan can omit, unless their stored definitions differ.
+    /// The modules in which this plan found no changes. The next plan can skip such a module,
+    /// provided that its stored definitions also equal the newly compiled definitions.
     pub unchanged_modules: Vec<UnchangedModule>,
-    /// The host on which the change recreates a lost working directory.
+    /// Set if the stack's working directory was lost. Names the host on which applying the plan
+    /// recreates the directory.
     pub new_host: Option<String>,
-    /// The counts, `plan_id`, `has_changes`, `deferred`, `refreshed` and the warnings.
+    /// The plan's summary. Only the action counts, `plan_id`, `has_changes`, `deferred`,
+    /// `refreshed` and the warnings are filled in.
     pub summary: v1::PreviewSummary,
     /// The text or the JSON of a preview.
     pub document: Vec<u8>,
@@ -217,13 +229,14 @@ pub struct ConfigurationPlan {
     pub record: Vec<u8>,
 }
 
-/// The groups of resources whose actions are ordered together. May be empty if the plan deletes
-/// nothing.
+/// The dependency graph of the configuration's blocks, used to order the plan's actions. All
+/// resources of a block are ordered as a unit. May be empty if the plan deletes nothing.
 #[derive(Clone, Debug, Default)]
 pub struct BlockGraph {
-    /// The position of the block of each stored or planned resource that manages an object.
+    /// Maps a resource name to the index of its block in `dependencies`. Covers every stored or
+    /// planned resource that manages an object.
     pub by_name: BTreeMap<String, usize>,
-    /// For each block, the blocks that it depended on before the plan.
+    /// For each block, the indices of the blocks on which it depended before this plan.
     pub dependencies: Vec<BTreeSet<usize>>,
 }
 

@@ -17,10 +17,10 @@ use anneal_statemachine::{
     id::{InstanceId, Text},
 };
 
-/// The actions on the instances of a block.
+/// The planned actions on all instances of a single block of a Terraform configuration.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Block {
-    /// The positions of the blocks that this block depended on.
+    /// The indices of the blocks on which this block depended before the plan.
     pub(super) dependencies: BTreeSet<usize>,
     /// The resources that are created, updated or replaced.
     pub(super) applied: Vec<Text>,
@@ -28,7 +28,8 @@ pub(super) struct Block {
     pub(super) replaced: Vec<InstanceId>,
     /// The instances that are deleted without a replacement.
     pub(super) removed: Vec<InstanceId>,
-    /// Like `replaced` and `removed`, for instances with `create_first`.
+    /// The replaced instances that have `create_first`, and are therefore deleted last.
+    /// `removed_last` holds such instances that get no replacement.
     pub(super) replaced_last: Vec<InstanceId>,
     pub(super) removed_last: Vec<InstanceId>,
     /// Whether any stored resource of the block stays declared.
@@ -50,30 +51,36 @@ enum Phase {
     DeleteLast,
 }
 
-/// Identifies a step by its phase and by the rank of its block. Dependents have lower ranks.
+/// Identifies a step by its phase and the index of its block. The blocks are sorted so that
+/// dependents come before their dependencies.
 type StepKey = (Phase, usize);
 
 /// A summary of the actions on a block's direct and indirect dependencies.
 #[derive(Clone, Default)]
 struct Upstream {
-    /// Whether an action waits for the block's deletions, although no instance makes it wait.
+    /// Whether an action on a dependency must wait for this block's deletions, and needs an
+    /// explicit step to do so because the dependencies between instances do not enforce that order.
     awaits_deletions: bool,
     has_replacement: bool,
     has_deletion: bool,
     has_late_deletion: bool,
-    /// The nearest steps that create or update.
+    /// The `Apply` steps of the block's dependencies. Includes only the first such step along each
+    /// dependency chain.
     applies: BTreeSet<StepKey>,
 }
 
-/// The nearest steps of a block's direct and indirect dependents.
+/// The steps of a block's direct and indirect dependents, for which the block's own steps may have
+/// to wait. Omits steps that a listed step already waits for.
 #[derive(Clone, Default)]
 struct Downstream {
     first_deletions: BTreeSet<StepKey>,
-    /// The steps of all phases. Only collected for blocks that lead to a late deletion.
+    /// The dependents' steps of all phases. Collected only if this block or a transitive dependency
+    /// deletes an instance with `create_first`, because only such a deletion waits for them.
     all: BTreeSet<StepKey>,
 }
 
-/// Returns the steps that wait for another step, or that another step waits for.
+/// Converts the blocks' actions to steps, each with a list of the steps that must finish first.
+/// Steps that take part in no ordering constraint are omitted.
 pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
     let blocks = dependents_first(blocks);
     let upstream = summarize_upstream(&blocks);
@@ -83,7 +90,8 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
         let dependencies = std::mem::take(&mut block.dependencies);
         let mut waits = std::mem::take(&mut downstream[rank]);
         for (phase, actions, after) in block_steps(block, &upstream[rank], &waits) {
-            // A step stands in for the steps that it awaits, which keeps the lists short.
+            // Waiting for this step implies waiting for the steps that it waits for. Replace those
+            // steps with this step, to keep the lists short.
             match phase {
                 Phase::DeleteFirst => waits.first_deletions = [(phase, rank)].into(),
                 Phase::DeleteLast => waits.all.retain(|(_, other)| *other == rank),
@@ -117,7 +125,8 @@ fn block_steps(
     if upstream.awaits_deletions {
         first.append(&mut block.removed);
     }
-    // The object cannot outlive a dependency that is deleted first.
+    // A dependency is deleted before its replacement is created. This block's removed objects must
+    // be gone by then, so delete them early despite `create_first`.
     if upstream.has_replacement {
         first.append(&mut block.removed_last);
     }
@@ -149,7 +158,9 @@ fn summarize_upstream(blocks: &[Block]) -> Vec<Upstream> {
         let mut own = Upstream::default();
         for dependency in &block.dependencies {
             let (direct, beyond) = (&blocks[*dependency], &all[*dependency]);
-            // A kept block releases its former dependencies as soon as it settles.
+            // A dependency that stays declared stops delaying the deletion of its own former
+            // dependencies as soon as it settles. Those deletions must therefore wait for this
+            // block's deletions through an explicit step.
             own.awaits_deletions |= beyond.awaits_deletions
                 || !direct.applied.is_empty()
                 || (direct.is_kept && beyond.has_deletion);
@@ -196,13 +207,15 @@ fn dependents_first(mut blocks: Vec<Block>) -> Vec<Block> {
     ranked.collect()
 }
 
-/// Drops the steps that order nothing, and replaces the keys with positions.
+/// Converts the steps to a list in which they refer to each other by index. Drops any step that
+/// neither waits for another step nor is waited for.
 fn number(steps: BTreeMap<StepKey, (StepActions, BTreeSet<StepKey>)>) -> Vec<PlannedStep> {
     let awaited = steps.values().flat_map(|(_, after)| after);
     let awaited: BTreeSet<StepKey> = awaited.copied().collect();
     let mut steps = Vec::from_iter(steps);
     steps.retain(|(key, (_, after))| !after.is_empty() || awaited.contains(key));
-    // The state machine needs the last two phases together, with dependents first.
+    // Sort by phase, and within a phase put dependents first. The state machine requires `Remove`
+    // and `DeleteLast` steps to be sorted as a single phase.
     steps.sort_by_key(|((phase, rank), _)| ((*phase).min(Phase::Remove), *rank));
     let positions: BTreeMap<StepKey, u32> = steps.iter().map(|(key, _)| *key).zip(0..).collect();
     let steps = steps.into_iter().map(|(_, (actions, after))| PlannedStep {

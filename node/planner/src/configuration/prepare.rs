@@ -33,8 +33,9 @@ use crate::{
     },
 };
 
-/// Number of drift check intervals for which a complete check spares a plan its refresh. A check
-/// is dated by its start, so its result is up to two intervals old before the next one completes.
+/// A plan can skip refreshing objects if the last complete drift check is at most this many check
+/// intervals old. A check's age counts from its start, so the age can reach two intervals before
+/// the next check completes.
 const FRESH_INTERVALS: u64 = 2;
 
 /// The components from which a configuration is planned.
@@ -46,13 +47,14 @@ pub(crate) struct ConfigurationSources<'a> {
     pub(crate) cache: &'a ModuleCache,
 }
 
-/// The inputs that all attempts at a plan share.
+/// The inputs for planning a submitted configuration. They stay the same when an incremental plan
+/// takes several attempts.
 #[derive(Clone)]
 pub(super) struct Job<'a> {
     pub(super) received: &'a ReceivedSubmission,
     pub(super) purpose: Purpose<'a>,
     pub(super) base: Option<CurrentStack>,
-    /// See [`StoredStack::observed_ms`].
+    /// When drift detection last read all objects of the stack. See [`StoredStack::observed_ms`].
     pub(super) observed_ms: Option<u64>,
     /// See [`ConfigurationRequest::repeats`].
     pub(super) repeats: Option<&'a [u8]>,
@@ -60,7 +62,7 @@ pub(super) struct Job<'a> {
 
 /// A plan, and the change that applies the plan.
 pub(crate) struct PreparedConfiguration {
-    /// The plan, without its compiled form.
+    /// The plan. Its compiled resources have been moved out to build the change.
     pub(crate) plan: ConfigurationPlan,
     /// `None` for a new stack.
     pub(crate) base: Option<CurrentStack>,
@@ -99,7 +101,8 @@ impl ConfigurationSources<'_> {
         let (replica, received, header) = (self.replica, job.received, &job.received.header);
         let pinned = stack.and_then(|it| self.planner.pinned_host(&it.head));
         if planning_host(replica, pinned.as_deref(), self.monitor.host()).is_some() {
-            // The stack or the members have changed since the leader selected this host.
+            // The leader sent the plan to this host, but another host is now responsible. The stack
+            // or the cluster's membership must have changed in the meantime.
             return Err(SubmitError::stack_changed());
         }
         let options = stack_options(header, job.base.as_ref())?;
@@ -138,7 +141,8 @@ impl ConfigurationSources<'_> {
         let (replica, header, base) = (self.replica, &job.received.header, job.base.clone());
         plan.summary.base_revision = stack.map_or(0, |stack| stack.revision);
         if plan.record.is_empty() {
-            // The plan can be displayed, but not applied.
+            // An empty record marks a plan that can be previewed but not applied, so no change is
+            // built.
             return match job.purpose {
                 Purpose::Preview => Ok(PreparedConfiguration {
                     plan,

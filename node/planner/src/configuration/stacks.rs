@@ -1,4 +1,6 @@
-//! Read access to the stored stacks of configurations, for late inputs and working directories.
+//! Read access to the stacks that Terraform configurations declare. Used to set up working
+//! directories, and to evaluate late inputs: values that are computed just before a provider call
+//! because they must not be stored, or because they expire.
 
 use anneal_definition::{Files, ParameterValues};
 use anneal_policy::Policy;

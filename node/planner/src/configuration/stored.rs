@@ -17,7 +17,8 @@ use crate::submit::{
     stored_head, values::read_value,
 };
 
-/// An instance without the fields that are stored in rows, and the digests of those rows.
+/// A partly filled `StoredInstance`, taken from the in-memory state. The digests identify the
+/// definition and source that still have to be read from storage.
 struct ListedInstance {
     instance: StoredInstance,
     definition: Digest,
@@ -62,7 +63,8 @@ pub(super) fn read(
     }
 }
 
-/// Returns the last name and the instances of a page, and adds the page's names to `declared`.
+/// Reads the page of resources that follows the name `after`, and adds the names of the declared
+/// resources to `declared`. Returns the cursor for the next page, and the instances of this page.
 fn list_page(
     state: &StateMachine,
     current: &CurrentStack,
@@ -102,12 +104,14 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
         .into_iter()
         .chain(state.deposed(resource.id));
     let existing: Vec<_> = all.filter(|it| it.row.may_exist()).collect();
-    // While its replacement does not exist, the engine can put a deposed instance back into use.
+    // Find the newest old instance that can be restored. Until its replacement exists, the engine
+    // can make a deposed instance current again.
     let restorable = || {
         let mut existing = existing.iter();
         existing.rfind(|it| it.row.is_restorable() || it.row.is_restorable_by_plan())
     };
-    // An instance that a plan deletes first is never deposed, but is in the same situation.
+    // An instance that is being deleted before its replacement is created remains current in the
+    // state machine. List it as deposed anyway, because it too only awaits deletion.
     let is_replaced = |row: &InstanceRow| {
         row.delete_begun
             && row.drift == Some(ReportedDrift::Replaced)
@@ -126,7 +130,8 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
             id: view.id.0,
             type_name: state.definition(row.definition)?.0.to_string(),
             is_deposed,
-            // Only a deletion that has failed can be undone. Otherwise the object will be replaced.
+            // Also report an object whose deletion has begun as tainted, so that the plan replaces
+            // it. The exception is a deletion that has failed, which the plan can still cancel.
             is_tainted: row.tainted
                 || row.consent.failed_create
                 || is_marked

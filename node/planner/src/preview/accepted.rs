@@ -1,4 +1,5 @@
-//! Plans a template change that only accepts drift, and therefore needs no replacement.
+//! Avoids planning a replacement when the template is changed to values that the object already
+//! has, for example to accept a manual change.
 
 use anneal_definition::PartlyEvaluated;
 use anneal_provider::{ActionKind, Aim, Observed, PlannedAction, Prior, ReadRequest, Values};
@@ -7,13 +8,15 @@ use tokio::runtime::Handle;
 
 use super::planner::Planner;
 
-/// The type whose provider plans from the object's attributes. Terraform providers plan from their
-/// refreshed private state instead.
+/// The HTTP resource type. Its provider plans from the object's attributes, so reading the object
+/// again can change the plan. Terraform providers instead plan from their private state, which is
+/// refreshed separately.
 const HTTP_TYPE: &str = "Anneal::Http";
 
 impl Planner<'_> {
-    /// Returns the provider's plan for an existing object. Before a replacement is planned, reads
-    /// the object as an engine does, because the object may already have the new values.
+    /// Returns the provider's plan for an existing object. If the plan replaces an `Anneal::Http`
+    /// object, reads the object and plans again, as an engine would. The object may already have
+    /// the new values, in which case no replacement is needed.
     pub(super) fn plan_existing(
         &self,
         name: &Text,
@@ -40,7 +43,7 @@ impl Planner<'_> {
         let read = self.call_provider(name, definition, async |it, ctx| {
             it.read(ctx, request).await
         });
-        // If the read fails, the replacement remains the upper bound.
+        // If the object cannot be read, keep the planned replacement, which is the worst case.
         let Ok(Observed::Present(found)) = Handle::current().block_on(read) else {
             return Ok(planned);
         };

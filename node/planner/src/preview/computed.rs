@@ -17,14 +17,16 @@ use super::{
 /// How the planned changes affect the public provider configuration of an existing object.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct ConfigChange {
-    /// Whether an expression may have a new value, so that the engine updates the object.
+    /// Whether a provider setting that references other resources may get a new value. A new value
+    /// makes the engine update the object.
     pub(super) may_differ: bool,
     /// Whether the object must be created at another location.
     pub(super) moves: bool,
     is_location_unknown: bool,
 }
 
-/// The planned values of the resources that keep their objects.
+/// Supplies planned values only for resources that are updated in place, not for those that are
+/// created or replaced.
 struct UpdatedValues<'a>(&'a Planner<'a>, &'a PlannedValues<'a>);
 
 impl NewValues for UpdatedValues<'_> {
@@ -71,7 +73,7 @@ impl Planner<'_> {
         resolved.map_err(|failure| failure.message)
     }
 
-    /// Returns the configuration that reaches the existing object of `instance`.
+    /// Returns the provider configuration to use for calls on the existing object of `instance`.
     pub(super) async fn existing_config(
         &self,
         declared: &ProviderConfig,
@@ -94,8 +96,9 @@ impl Planner<'_> {
         }
     }
 
-    /// Compares the configuration that an object was applied with to the planned one, as an engine
-    /// will once the sources have changed.
+    /// Predicts how an object's provider configuration changes when the resources that the
+    /// configuration references are updated. Compares the last applied configuration with the
+    /// planned configuration, as an engine will during apply.
     pub(super) fn config_change(
         &self,
         definition: &Definition,
@@ -114,7 +117,8 @@ impl Planner<'_> {
         let planned = PlannedValues::new(self);
         let updated = UpdatedValues(self, &planned);
         let Ok(now) = self.config_sources(None, Some(&planned)).public(&declared) else {
-            // The provider's plan reports the error.
+            // The new configuration cannot be evaluated. Assume that it differs; the error is
+            // reported when the provider is asked for its plan.
             return ConfigChange {
                 may_differ: true,
                 ..ConfigChange::default()
@@ -123,7 +127,8 @@ impl Planner<'_> {
         let stored = self.config_sources(Some(instance), None).public(&applied);
         let sources = self.config_sources(Some(instance), Some(&updated));
         let moves = sources.public(&applied).is_ok_and(|before| {
-            // If only the planned location is unknown, its source is a new object.
+            // If the same expressions gave a known location before and an unknown location now,
+            // they must read from an object that is yet to be created. Treat that as a move.
             let has_new_source = applied.computed() == declared.computed()
                 && before.is_location_known()
                 && !now.is_location_known();
@@ -138,8 +143,9 @@ impl Planner<'_> {
 }
 
 impl ConfigChange {
-    /// Plans the update of an object whose provider cannot be asked yet. `after` holds the new
-    /// properties, and `reason` is the result of [`Planner::unknown_config`].
+    /// Plans an update without calling the provider, whose configuration is not known until apply.
+    /// `after` holds the new properties, and `reason` is the explanation from
+    /// [`Planner::unknown_config`].
     pub(super) fn plan_without_provider(
         self,
         after: &PartlyEvaluated,

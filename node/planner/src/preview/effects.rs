@@ -1,5 +1,6 @@
-//! Derives from a plan the consent that applying the plan gives, and the observations that must be
-//! committed for the listed repairs to happen.
+//! Collects the data to commit when a plan is applied: approvals for the plan's destructive
+//! actions, and the drift that planning observed. The planned repairs start only once that drift is
+//! committed.
 
 use anneal_statemachine::{
     StateMachine,
@@ -10,21 +11,26 @@ use anneal_statemachine::{
 
 use super::{planned_change::PlannedChange, planner::Planner};
 
-/// The log entries, besides the change itself, that apply a plan.
+/// The approvals, forced replacements and drift observations that are committed along with a change
+/// when its plan is applied.
 #[derive(Debug, Default)]
 pub(crate) struct PlanEffects {
-    /// The stateful instances that the plan deletes or may replace, and its drift repairs. Omits
-    /// the resources that the change removes, because the change itself consents to their deletion.
+    /// The actions that applying the plan approves: deleting or replacing stateful instances, and
+    /// repairing drift. Resources that are removed from the template are not listed, because
+    /// removing a resource already authorizes its deletion.
     pub(crate) approval: Approval,
-    /// Obsolete instances whose deletion already has consent, which a plan must repeat. They are
-    /// not part of the plan id, because they disappear while the stack converges.
+    /// Obsolete instances whose deletion was approved earlier. A new plan must approve these
+    /// deletions again. The instances are not hashed into the plan id, because the list shrinks
+    /// while the stack converges.
     pub(crate) renewed: Vec<InstanceId>,
     /// Instances to replace at the operator's request.
     pub(crate) replace: Vec<InstanceId>,
-    /// Observations of objects that the change does not otherwise affect. Committing them first
-    /// keeps the stack from converging, which would expire the approvals before the repair.
+    /// Drift observations to commit before the change, for objects that the change does not
+    /// otherwise affect. If they were committed later, the stack could converge in between, and the
+    /// approvals would expire before the repairs start.
     pub(crate) observed_before: Vec<ObserveItem>,
-    /// Observations that must not start a repair under the previous definition or drift policy.
+    /// Drift observations to commit after the change. If committed earlier, they could start a
+    /// repair under the previous definition or drift policy.
     pub(crate) observed_after: Vec<ObserveItem>,
 }
 
@@ -32,7 +38,8 @@ pub(crate) struct PlanEffects {
 struct ExistingInstance {
     id: InstanceId,
     is_stateful: bool,
-    /// Set for the remains of a failed create, whose deletion needs no consent.
+    /// Whether the instance may be deleted without approval because it is left over from a failed
+    /// create.
     is_exempt: bool,
     is_held: bool,
     is_being_deleted: bool,

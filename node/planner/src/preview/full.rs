@@ -83,7 +83,8 @@ struct ResourceDeclaration {
     requires: Vec<String>,
     /// Whether the resource is a nested template or group that no condition disables.
     nests: bool,
-    /// Action to report for a nested stack, which the planner does not cover.
+    /// The action to report if the resource is a nested stack. The planner computes actions only
+    /// for the resources inside a nested stack.
     action: &'static str,
 }
 
@@ -186,7 +187,8 @@ impl PreviewDetails {
                 body: stored.map(|stored| stored.body),
                 action: match self.remove.contains(&name) {
                     true => "delete",
-                    // The resources inside a nested stack report their own actions.
+                    // A nested stack that remains is always shown as updated. The resources inside
+                    // are listed separately with their actual actions.
                     false => "update",
                 },
             };

@@ -14,8 +14,10 @@ use super::{
 };
 
 impl Planner<'_> {
-    /// Returns whether the stack may be recompiled with new values for the group or template at
-    /// `path`, which must have a resolver.
+    /// Returns whether the contents of the group or template at `path` may still change after
+    /// apply. That is the case if the properties that determine the contents are unknown, or differ
+    /// from the values used for this compilation. `path` must have a resolver, the generated
+    /// resource that evaluates these properties.
     fn is_unknown(&self, path: &str) -> bool {
         let resolver = format!("{path}{RESOLVER_SUFFIX}");
         let Some(known) = PlannedValues::new(self).attribute(&resolver, RESOLVED_ATTRIBUTE) else {
@@ -27,7 +29,8 @@ impl Planner<'_> {
         store_resolved(&mut used, &resolver, known.value)
     }
 
-    /// Makes the outputs of a group or template unknown if its members are unknown.
+    /// Marks the outputs of a group or nested template as "known after apply" if its set of members
+    /// is not known yet.
     pub(super) fn plan_unknown_group(
         &self,
         name: &Text,
@@ -45,8 +48,9 @@ impl Planner<'_> {
         }
     }
 
-    /// Flags the existing members of each unknown group as possibly deleted, and returns the paths
-    /// of those groups. Every resource must have been planned.
+    /// Finds the groups whose membership is known only after apply, marks their existing members as
+    /// possibly deleted, and returns the groups' paths. Must be called after every resource has
+    /// been planned.
     pub(super) fn plan_unknown_members(&mut self) -> Vec<String> {
         let resolvers = self
             .planned
@@ -57,7 +61,8 @@ impl Planner<'_> {
             .map(str::to_owned)
             .collect();
         for path in &unknown {
-            // A template's conditions can also select other values for its remaining resources.
+            // In a nested template, the unknown value feeds conditions. Besides removing resources,
+            // these conditions can change the properties of the resources that remain.
             let is_template = !is_group(&self.parameters, path);
             let prefix = format!("{path}/");
             let inside = self.planned.range(Text::from(prefix.as_str())..);
@@ -83,8 +88,9 @@ impl Planner<'_> {
     }
 }
 
-/// Returns a warning for each unknown group or template that has existing members. `resources` must
-/// be sorted by name.
+/// Returns a warning for each path in `unknown` that has existing members. `unknown` lists the
+/// groups and nested templates whose contents are known only after apply. `resources` must be
+/// sorted by name.
 pub(super) fn warnings(unknown: &[String], resources: &[v1::PreviewResource]) -> Vec<v1::Problem> {
     let has_objects = |path: &&String| {
         let prefix = format!("{path}/");

@@ -49,7 +49,8 @@ pub(super) fn warnings(stored: &dyn StackReader, prepared: &PreparedChange) -> V
         };
         let after = Guards {
             policy: &definition.policy,
-            // A change of the type is shown as a replacement.
+            // Use the old type's traits on both sides. A change of type needs no warning here,
+            // because the plan already shows a replacement.
             traits: desired.traits,
             options: new_options,
         };
@@ -86,7 +87,8 @@ fn removed_from_stack(
     changes.into_iter().flatten()
 }
 
-/// Describes each removed safeguard with a phrase that the resource names complete.
+/// Returns the start of a warning for each safeguard that the change removes, such as "removes
+/// `protect` from". The caller appends the resource names.
 fn removed_from_resource(before: &Guards<'_>, after: &Guards<'_>) -> Vec<&'static str> {
     let (old, new) = (before.policy, after.policy);
     let allows_repair = old.allow_destructive_repair != new.allow_destructive_repair

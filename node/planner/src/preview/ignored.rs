@@ -46,7 +46,8 @@ impl Planner<'_> {
         ignores_changes(definition) && config(applied_body) == config(&definition.body)
     }
 
-    /// Returns whether the change removes a path from `ignore_changes`, which forces an update.
+    /// Returns whether the change removes a path from `ignore_changes`. Removing a path causes an
+    /// update even if no property has changed.
     pub(super) fn stops_ignoring(&self, name: &Text, definition: &Definition) -> bool {
         let stored = |stack| {
             self.replica()
@@ -59,8 +60,9 @@ impl Planner<'_> {
         before.any(|path| !definition.policy.ignore_changes.contains(path))
     }
 
-    /// Gives the ignored paths in `after` the current values of a Terraform object, whose provider
-    /// would otherwise plan to revert them. Returns the state to plan from, if that state differs.
+    /// Applies `ignore_changes` to a Terraform object: overwrites the ignored paths in `after` with
+    /// the object's current values, so that the provider does not plan to revert them. Returns the
+    /// state to plan from, if that state differs from `prior`.
     pub(super) fn accept_changes(
         &self,
         name: &Text,
@@ -82,7 +84,8 @@ impl Planner<'_> {
         let call = self.call_provider(name, definition, async |it, ctx| {
             it.accept_changes(ctx, request).await
         });
-        // Without the current values, the plan shows more changes than the engine makes.
+        // If the call fails, the current values of the ignored properties stay unknown. The plan
+        // may then show changes that the engine will not make.
         let accepted = Handle::current().block_on(call).ok()??;
         keep_values(&paths, &accepted.properties, after);
         Some(accepted)

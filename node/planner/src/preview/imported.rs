@@ -73,8 +73,9 @@ impl Planner<'_> {
         Handle::current().block_on(reads.collect())
     }
 
-    /// Returns whether another resource owns the object. An id with a suffix is never owned,
-    /// because the suffix was added to distinguish the object from others with the same id.
+    /// Returns whether another resource already manages the object to import. Always false if the
+    /// id has a disambiguation suffix, because a suffix is added only to an object that differs
+    /// from the other objects with that id.
     pub(super) fn is_owned(&self, definition: &Definition, object: &ExistingObject) -> bool {
         let (type_name, realm) = (&definition.type_name, definition.traits.realm);
         let id = &object.physical_id;
@@ -82,7 +83,8 @@ impl Planner<'_> {
         !id.contains(ID_SUFFIX_SEPARATOR) && self.replica().read(has_owner)
     }
 
-    /// Notes if `change` may adopt an existing object, or replace an object that was just imported.
+    /// Adds a note to `change` if it may affect an object that Anneal did not create, either by
+    /// adopting the object or by replacing an object that was just imported.
     pub(super) fn note_foreign_objects(
         &self,
         definition: &Definition,
@@ -147,7 +149,8 @@ impl Planner<'_> {
             let names = paths.iter().filter_map(PropertyPath::top);
             names.map(str::to_owned).collect()
         };
-        // An engine accepts differences that the resource ignores.
+        // Match the engine, which does not replace an imported object if `ignore_changes` covers
+        // every property that would force the replacement.
         let ignored = ignored_paths(Some(&definition.policy));
         let action = match action {
             PlannedAction::Replace { because }

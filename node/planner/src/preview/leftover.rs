@@ -53,7 +53,8 @@ pub struct LeftoverResults {
     /// Resources that may have a leftover object even though the search found none, with the
     /// reason.
     pub may_duplicate: HashMap<String, String>,
-    /// Resources of an existing stack that will be created without a search.
+    /// Resources of an existing stack that will be created without first checking whether a lost
+    /// cluster left an object behind.
     pub unsearched: Vec<String>,
 }
 
@@ -122,8 +123,8 @@ impl LeftoverSearch {
         Ok(search)
     }
 
-    /// Prepares a search for the declared resources of `stack` that are waiting for the cluster to
-    /// resume.
+    /// Prepares a search for objects that a lost cluster left behind. Covers the declared resources
+    /// of `stack` that would adopt such objects when this cluster is resumed.
     pub(crate) fn for_stack(
         evaluator: &dyn Evaluator,
         registry: &Registry,
@@ -190,7 +191,8 @@ impl LeftoverSearch {
         self.targets.extend(target);
     }
 
-    /// Returns whether another resource fits in the search. If not, records `name` as inconclusive.
+    /// Returns whether the search has fewer than `MAX_SEARCH_TARGETS` resources. If the search is
+    /// full, records the result for `name` as timed out.
     fn has_room_for(&mut self, name: &str) -> bool {
         let has_room = self.targets.len() < MAX_SEARCH_TARGETS;
         if !has_room {
@@ -228,8 +230,9 @@ impl LeftoverSearch {
         found
     }
 
-    /// Runs the search and annotates `resources` with the results. A resource whose object was
-    /// found gets the action `take_back`.
+    /// Searches for objects that a lost cluster left behind, and adds the results to `resources`.
+    /// If a resource's object is found, its action becomes `take_back`, which means that the object
+    /// is adopted instead of created.
     pub(crate) async fn annotate(
         self,
         replica: &Replica,
@@ -316,7 +319,8 @@ impl SearchTarget {
         Ok(Some(Self {
             name: name.to_owned(),
             type_name: type_name.to_owned(),
-            // The search runs after the job, outside of its sandbox scope.
+            // Bind the provider to the current sandbox now. The search runs after the preview's
+            // blocking job has finished, when the sandbox is no longer in scope.
             provider: anneal_provider::Sandbox::current().wrap(provider),
             host_bound: schema.is_host_bound(&known.properties),
             secrets: Secrets::at(&known.properties, &known.sensitive).texts,

@@ -122,13 +122,14 @@ fn incomplete_warning(resource: &str, message: String) -> v1::Problem {
 
 /// The part of a preview that is computed on a blocking thread.
 pub(crate) struct Draft {
-    /// The summary, without the counts per action. `has_changes` covers only the stored template
-    /// and options.
+    /// The preview's summary, still incomplete: actions are not counted yet, and `has_changes`
+    /// reflects only changes to the stored template and the stack options.
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
     /// Custom constraint checks that providers still have to perform.
     pub(crate) questions: ConstraintChecks,
-    /// Objects of a lost cluster that still have to be looked up.
+    /// The search for objects that a lost cluster left behind. The caller still has to run this
+    /// search.
     pub(crate) left: LeftoverSearch,
 }
 
@@ -175,7 +176,8 @@ impl PlanSources<'_> {
         summary.unknown_groups = plan.unknown_groups;
         summary.warnings.extend(plan.warnings);
         let mut resources = plan.resources;
-        // Resolvers are internal, and `unknown_groups` reports their effect.
+        // Hide the resolvers: generated resources that evaluate properties such as a group's
+        // `count`. `unknown_groups` already tells the user which groups wait for such values.
         resources.retain(|resource| !resource.name.ends_with(RESOLVER_SUFFIX));
         if let Some(declared) = declared {
             resources = declared.complete(compiler, replica, resources)?;
@@ -212,7 +214,9 @@ impl PlanSources<'_> {
         let Some(expected) = header.plan_id.as_ref().filter(|it| **it != now) else {
             return Ok(effects);
         };
-        // The preview may have read every object, for example before the first background scan.
+        // The id may differ only because the preview refreshed every object, as happens before the
+        // first background drift check. Plan again with a full refresh before rejecting the id as
+        // stale.
         if refresh == Refresh::Changed
             && let (refreshed, effects) = plan(Refresh::All)?
             && refreshed == *expected
@@ -249,7 +253,8 @@ impl PlanSources<'_> {
         Ok((id, plan))
     }
 
-    /// Returns the age of the stack's background observations, if the stack is being observed.
+    /// Returns the time of the stack's last complete background drift check, in milliseconds since
+    /// the Unix epoch. Returns `None` if drift checks are disabled or none has completed.
     fn observed_ms(&self, prepared: &PreparedChange) -> Option<u64> {
         let current = prepared.base.as_ref();
         let current = current.filter(|it| it.options.observe_interval_ms > 0)?;
@@ -277,7 +282,8 @@ impl PlanSources<'_> {
         let left =
             LeftoverSearch::for_change(frontend, registry, replica, &prepared.difference, values)?;
         Ok(match &prepared.base {
-            // While the cluster is paused, earlier submissions have not adopted their objects yet.
+            // In a paused cluster, resources from earlier submissions are still waiting to adopt
+            // leftover objects. Include those resources in the search.
             Some(now) if replica.read(StateMachine::is_paused) => left.merge(
                 LeftoverSearch::for_stack(frontend, registry, replica, now.id)?,
             ),

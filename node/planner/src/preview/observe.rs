@@ -45,15 +45,17 @@ pub trait DriftMonitor: Send + Sync {
     /// Returns the id of the host that this member runs on.
     fn host(&self) -> &str;
 
-    /// Returns the time since which every object of `stack` has been read, in milliseconds since
-    /// the Unix epoch, or `None` if the stack has not been observed.
+    /// Returns a time such that drift detection has read every object of `stack` at least once
+    /// since then, in milliseconds since the Unix epoch. Returns `None` if no drift check has
+    /// covered the stack yet.
     fn observed_ms(&self, stack: StackId) -> Option<u64>;
 
     /// Has the engines read every settled object of `stack`, without committing the results.
     fn detect_drift(&self, stack: StackId) -> BoxFuture<'_, Result<StackDrift, String>>;
 }
 
-/// A result that differs from the template or from the log.
+/// The result of reading an object whose actual state differs from the template, or from the state
+/// that the cluster has recorded.
 struct Observation {
     item: ObserveItem,
     differences: Vec<MaskedDifference>,
@@ -66,7 +68,8 @@ pub(super) struct Observations<'a> {
     /// Instances that need no further read, whether or not their read succeeded.
     visited: HashSet<InstanceId>,
     found: HashMap<InstanceId, Observation>,
-    /// Instances with a held action whose objects match their applied properties.
+    /// Instances that have an action awaiting approval, but whose objects were found to match the
+    /// last applied properties.
     held_in_sync: HashSet<InstanceId>,
     /// The reason why each unreadable object could not be read, by resource name.
     pub(super) failures: BTreeMap<Text, String>,
@@ -80,7 +83,8 @@ impl<'a> Observations<'a> {
         }
     }
 
-    /// Returns the observation to commit for the instance, if its read found any news.
+    /// Returns the observation to commit for the instance, if this plan read the object and found a
+    /// difference from the template or the recorded state.
     pub(super) fn item(&self, id: InstanceId) -> Option<&ObserveItem> {
         Some(&self.found.get(&id)?.item)
     }
@@ -159,17 +163,19 @@ struct ReadTarget {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
     ThisMember,
-    /// An engine on another host, or a worker.
+    /// This member cannot read the object itself, so an engine on another host or a worker reads
+    /// the object.
     Engine,
     Unavailable,
 }
 
 impl Planner<'_> {
-    /// Reads the objects of the resources `names` that this plan has not read yet, and returns the
-    /// resources that must be planned again. Blocks until all reads finish.
+    /// Refreshes the objects of the resources in `names`, except those that this plan has already
+    /// read. Returns the resources that must be planned again as a result. Blocks until all reads
+    /// finish.
     ///
-    /// Engines can only read a whole stack, so objects that this member cannot reach are skipped
-    /// unless `is_whole_stack` is set.
+    /// An object that this member cannot reach must be read by an engine, and engines refresh only
+    /// whole stacks. Such objects are therefore skipped unless `is_whole_stack` is set.
     pub(super) fn observe(&mut self, names: &[Text], is_whole_stack: bool) -> Vec<Text> {
         let targets = names.iter().filter_map(|name| self.read_target(name));
         let (local, remote): (Vec<_>, Vec<_>) =
@@ -216,7 +222,8 @@ impl Planner<'_> {
             let is_settled = resource.phase == Some(Phase::Settled);
             let reader = match observations.is_on_this_host(row) && self.runs(state, type_name) {
                 true => Reader::ThisMember,
-                // Engines read only settled objects.
+                // This member cannot read the object itself, and an engine's drift check covers
+                // only settled resources. Skip the object.
                 false if !is_settled => return None,
                 false if has_engine(state, row, type_name) => Reader::Engine,
                 false => Reader::Unavailable,
@@ -231,8 +238,9 @@ impl Planner<'_> {
         })
     }
 
-    /// Returns whether this member may call the type's provider. A member without an engine leaves
-    /// the calls to other members' engines, if any exist.
+    /// Returns whether this cluster member may call the provider of `type_name` itself to read an
+    /// object. For a built-in type, a member without an engine makes the call only if no other
+    /// member's engine offers the type.
     fn runs(&self, state: &StateMachine, type_name: &str) -> bool {
         if state.declared_types().contains_key(type_name) {
             return false;
@@ -293,7 +301,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Sends the request that an engine sends in a drift check. Returns `None` after a timeout.
+    /// Reads the object from its provider, with the same request as an engine's drift check.
+    /// Returns `None` if the call times out.
     async fn try_read_object(
         &self,
         target: &ReadTarget,
@@ -345,7 +354,8 @@ impl Planner<'_> {
             Some(Ok(Observed::Present(found))) => Ok(found.differences),
             Some(Err(failure)) => Err(failure.message),
         };
-        // Values that can no longer be resolved may have been secrets.
+        // Mask the sensitive properties, and also those whose references no longer resolve, because
+        // these may have held secrets.
         let applied = evaluate(self.evaluator, &body, &self.values())?;
         let pointers = [applied.sensitive, applied.unknown].concat();
         let mut secrets = Secrets::at(before.as_ref().unwrap_or(&applied.properties), &pointers);
@@ -353,7 +363,8 @@ impl Planner<'_> {
         Ok(Some(match found {
             Err(message) => Err(secrets::masked(message, &secrets.texts)),
             Ok(mut differences) => {
-                // An external object has properties that the template does not set.
+                // For a resource with an `external_id`, report drift only in the properties that
+                // the template sets. The object's other properties are not Anneal's concern.
                 let is_declared = |name: &str| before.iter().any(|it| it.contains_key(name));
                 differences
                     .retain(|it| external_id.is_none() || it.path.top().is_some_and(is_declared));
@@ -363,7 +374,8 @@ impl Planner<'_> {
         }))
     }
 
-    /// Adds the instance's identity to `ctx`, with which providers check ownership tags.
+    /// Adds the identity of the instance to `ctx`. Providers compare this identity with the
+    /// ownership tags on the object.
     fn instance_context(&self, target: &ReadTarget, ctx: CallContext) -> CallContext {
         let cluster_id = &self.replica().addressee().cluster_id;
         let tag = |id| format!("{}-{id}", id_at_creation(cluster_id, id));

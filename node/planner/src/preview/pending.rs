@@ -26,7 +26,8 @@ const HEALTHY: ObservedState = ObservedState::Present { healthy: true };
 const UNFINISHED: &str = "an earlier update or repair has not completed";
 const DRIFT_UNDONE: &str = "the drift was undone, so the held replacement is no longer needed";
 
-/// The inputs of a plan besides the difference and the stored state.
+/// The inputs of a plan that come from neither the submitted change nor storage: objects and data
+/// sources read during planning, and replacements that the operator requested.
 pub(super) struct LiveState<'a> {
     pub(super) observations: Observations<'a>,
     pub(super) results: ResultCache,
@@ -35,7 +36,8 @@ pub(super) struct LiveState<'a> {
 }
 
 impl Planner<'_> {
-    /// Returns the instance's drift according to this plan's read, or otherwise to the log.
+    /// Returns the instance's drift, if any. Uses the observation from this plan's refresh if there
+    /// is one, and otherwise the drift recorded in `row`.
     fn drift(&self, id: InstanceId, row: &InstanceRow) -> Option<ReportedDrift> {
         match self.live.as_ref()?.observations.item(id) {
             Some(item) => drift_of(&item.observation),
@@ -70,7 +72,8 @@ impl Planner<'_> {
             || (self.drift(*id, row).is_some() && self.repairs_drift(definition))
     }
 
-    /// Extends `change` with the actions that do not follow from the resource's definition.
+    /// Adds to `change` the actions that the resource needs even if its definition is unchanged,
+    /// such as a drift repair or a retry.
     pub(super) fn plan_pending_work(
         &self,
         name: &Text,
@@ -120,8 +123,9 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns whether a replacement was held for drift that no longer exists. A submission retries
-    /// the update, and the replacement is held again if the provider still requires one.
+    /// Returns whether a replacement awaits approval because of drift that has since disappeared. A
+    /// new submission retries the update. If the provider still requires a replacement, that
+    /// replacement needs approval again.
     fn is_held_drift_undone(
         &self,
         definition: &Definition,
@@ -133,7 +137,8 @@ impl Planner<'_> {
         else {
             return Ok(false);
         };
-        // The update of a Terraform object is planned from a refreshed state.
+        // A Terraform object needs no separate observation, because it was refreshed when its
+        // update was planned. The object is in sync if that plan succeeded and found no drift.
         let is_in_sync = live.observations.is_held_in_sync(*id)
             || (is_hosted(&definition.type_name) && change.plan_error.is_none() && !change.drifted);
         let changes_nothing = change.action == "update"
@@ -145,7 +150,8 @@ impl Planner<'_> {
         Ok(is_in_sync && changes_nothing && is_healthy && self.applied_properties(*id)?.is_some())
     }
 
-    /// Returns why the object is replaced although its provider could keep the object.
+    /// Returns the reason for replacing the object regardless of the provider's plan, for example
+    /// because the object was marked unhealthy. Returns `None` if no such reason applies.
     fn replacement_reason(
         &self,
         name: &Text,
@@ -163,7 +169,8 @@ impl Planner<'_> {
         let Some(HoldReason::Replacement { reason, .. }) = &instances.hold else {
             return None;
         };
-        // The provider's decision stands for as long as the resource's inputs stay the same.
+        // The provider has already demanded a replacement, which awaits approval. That decision
+        // remains valid unless the definition or a referenced resource changes.
         let has_same_inputs = !self.is_redefined(name, definition)
             && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
         has_same_inputs.then(|| reason.to_string())
@@ -201,12 +208,14 @@ impl Planner<'_> {
         let is_only_repaired =
             row.definition == definition.digest && self.repairs_drift(definition);
         match drift {
-            // Otherwise an update may run before the observation is committed, and the provider may
-            // require a replacement without looking for the object.
+            // Plan a create for a vanished object, unless an update that may replace the object
+            // could run before the disappearance is recorded. In that case, the provider may demand
+            // a replacement without noticing that the object is gone.
             ReportedDrift::Vanished if !change.may_be_replaced || is_only_repaired => {
                 *change = self.plan_create(definition, false, &lookup)?;
             }
-            // The difference may come from the unfinished action itself.
+            // Without a fingerprint, the last action on the object did not finish. Report that as
+            // the reason, because the apparent drift may come from that action.
             ReportedDrift::Changed if row.fingerprint.is_none() => reason = UNFINISHED.to_owned(),
             ReportedDrift::Unhealthy => change.note_possible_replacement(reason.clone()),
             _ => {}

@@ -53,7 +53,7 @@ pub(super) struct PlannedChange {
     pub(super) drifted: bool,
     /// Set if the drift policy repairs the drift.
     pub(super) repairs_drift: bool,
-    /// Set if the repair is the only reason to act on the object.
+    /// Set if the object needs an action only because it has drifted.
     pub(super) is_only_repair: bool,
     /// Set for a deletion that an earlier revision caused.
     pub(super) was_removed_earlier: bool,
@@ -79,8 +79,9 @@ pub(super) struct ResourceInstances {
 }
 
 impl ResourceInstances {
-    /// Makes the newest deposed instance current if its replacement was never created, as the state
-    /// machine does when the resource gets another `definition`.
+    /// Handles a replacement whose new object was never created. If the resource now gets yet
+    /// another `definition`, the state machine makes the newest deposed instance current again.
+    /// This method does the same, so that the plan starts from that instance.
     pub(super) fn restore_if_never_replaced(&mut self, definition: &Definition) {
         let has_object = (self.current.iter()).any(|(_, row, _)| may_exist(row) && !row.tainted);
         let is_reverted =
@@ -115,7 +116,7 @@ impl PlannedChange {
         self.plan_error = Some(error);
     }
 
-    /// Turns the change into an update that the provider may answer with a replacement.
+    /// Marks the change as an update that may turn into a replacement during apply, for `reason`.
     pub(super) fn note_possible_replacement(&mut self, reason: String) {
         (self.action, self.reason) = ("update", reason);
         self.may_be_replaced = true;
@@ -127,8 +128,8 @@ impl PlannedChange {
         matches!(self.action, "create" | "replace") || self.may_be_replaced || self.id_may_change
     }
 
-    /// Notes that the resource was renamed from `before`. An otherwise unchanged resource gets the
-    /// action `take_back`.
+    /// Adds "renamed from `before`" to the reason for the change. If nothing else changes, the
+    /// action becomes `take_back`, which means that the existing object is kept.
     pub(super) fn note_rename(&mut self, before: &str) {
         let because = std::mem::take(&mut self.reason);
         self.reason = match (self.action, because.as_str()) {

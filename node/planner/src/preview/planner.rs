@@ -49,15 +49,16 @@ pub(super) struct Planner<'a> {
     pub(super) remove: Vec<Text>,
     /// Maps the new name of each renamed resource to its old name.
     pub(super) old_names: HashMap<Text, Text>,
-    /// Drift and other reasons to act that are not in the difference. `None` if only the difference
-    /// is planned.
+    /// Causes of actions besides the submitted change, such as drift and requested replacements.
+    /// `None` if the plan considers only the submitted change.
     pub(super) live: Option<LiveState<'a>>,
     pub(super) planned: BTreeMap<Text, (PlannedChange, Text)>,
     /// Parameter values, including provider secrets.
     pub(super) parameters: ParameterValues,
     /// Objects that the change imports together with their provider state.
     imported: ImportedObjects,
-    /// The imports to rehearse, or `None` if the change does not adopt an exported stack.
+    /// The imports that the preview performs as a dry run, or `None` if the change does not adopt
+    /// an exported stack.
     pub(super) rehearsed: Option<RehearsedImports>,
     /// Refreshed state of Terraform objects, or `None` if refreshing is disabled.
     pub(super) refreshed: Option<RefreshCache>,
@@ -184,7 +185,8 @@ impl<'a> Planner<'a> {
             // that none do, so that no dependent is deleted on a guess.
             change.attributes = None;
         } else if is_replaced || matches!(change.action, "create" | "take_back") {
-            // A create may be the second half of a replacement whose old object is already deleted.
+            // Plan the new object's attributes for a create too, because a create may complete a
+            // replacement whose old object is already deleted.
             let after = evaluate(self.evaluator, &definition.body, &lookup)?;
             self.plan_replacement_attributes(&definition, &after, &mut change);
             self.mark_secret_attributes(&definition, &after, &mut change);
@@ -194,7 +196,7 @@ impl<'a> Planner<'a> {
         Ok(())
     }
 
-    /// Returns the definition that the difference sets for `name`.
+    /// Returns the new definition of `name`, or `None` if the submitted change does not set one.
     pub(super) fn declared(&self, name: &Text) -> Option<&Definition> {
         self.set.get(name)?.as_ref()
     }
@@ -230,7 +232,8 @@ impl<'a> Planner<'a> {
         self.plan_in_order(seeds, affected)
     }
 
-    /// Plans the difference as far as its changes can reach a resource that matches `is_target`.
+    /// Plans only the part of the change that matters to the resources for which `is_target` is
+    /// true: the affected targets, and their affected transitive dependencies.
     pub(super) fn propagate_towards(
         &mut self,
         is_target: impl Fn(&Self, &Text) -> bool,
@@ -241,8 +244,8 @@ impl<'a> Planner<'a> {
         self.plan_in_order(seeds, affected)
     }
 
-    /// Visits each affected resource once, after all of its dependencies. A resource is planned if
-    /// it is a seed or if the plan of a dependency has changed.
+    /// Visits each resource in `affected` once, after all of its dependencies. Plans the resource
+    /// if it is in `seeds`, or if the plan of a dependency has changed.
     fn plan_in_order(
         &mut self,
         seeds: Vec<Text>,
@@ -296,7 +299,8 @@ impl<'a> Planner<'a> {
         change.instance = instances.current.as_ref().map(|(id, ..)| *id);
         self.record_volatile_inputs(definition, &instances, &mut change)?;
         if *definition.type_name == *NESTED_TYPE && change.action == "create" {
-            // The properties are internal, and the resources inside show their own values.
+            // Show no properties for the resource that represents a nested stack. Its properties
+            // are internal, and the nested resources are listed with their own values.
             change.changes.clear();
         } else if change.action == "create"
             && let Some(reason) = self.unknown_config(definition)

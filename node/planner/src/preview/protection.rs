@@ -118,11 +118,13 @@ impl Planner<'_> {
         self.options.protect || self.policy(name).protect
     }
 
-    /// Returns whether the submission is rejected because it replaces the protected resource.
+    /// Returns whether the submission must be rejected because it replaces the protected resource
+    /// `name`.
     ///
-    /// A possible replacement is normally left to the check during convergence. The submission is
-    /// rejected if the unknown value comes from a replaced object, or if the change lifts the
-    /// protection, because no later check would then catch the replacement.
+    /// If a replacement depends on a value that is not known yet, the submission is normally
+    /// accepted, and protection is enforced during convergence. Such a submission is still rejected
+    /// in two cases, where no later check would catch the replacement: the unknown value comes from
+    /// an object that is itself replaced, or the change removes the protection.
     fn is_rejected(&self, name: &Text, change: &PlannedChange) -> bool {
         let is_replaced = change.action == "replace"
             || (change.may_be_replaced

@@ -79,8 +79,9 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns whether two results differ at most in ignored attributes that no resource
-    /// references, such as a provider's token.
+    /// Returns whether the `stored` and newly `found` attributes of a read-only resource are
+    /// equivalent. An attribute may differ if it is ignored and no resource references it, as with
+    /// a provider's access token.
     fn is_same_result(
         &self,
         name: &Text,
@@ -113,7 +114,9 @@ impl Planner<'_> {
         Ok(!self.set.values().flatten().any(reads_change))
     }
 
-    /// Records the values that `change` would apply, if a read-only resource contributes to them.
+    /// If the new properties depend on a read-only resource such as a data source, stores their
+    /// digest in `change.volatile_inputs`. The plan id includes this digest, because such values
+    /// can change between preview and apply.
     pub(super) fn record_volatile_inputs(
         &self,
         definition: &Definition,
@@ -133,7 +136,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns a dependency whose object changes first, which may change the result as well.
+    /// Returns a dependency of the read-only resource whose object the plan changes. After that
+    /// change, reading the resource may give a different result than it does now.
     fn pending_dependency<'d>(&self, definition: &'d Definition) -> Option<&'d Text> {
         let referenced = definition.references.iter().map(|it| &it.resource);
         definition.depends_on.iter().chain(referenced).find(|name| {

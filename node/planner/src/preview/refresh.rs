@@ -30,8 +30,9 @@ type RefreshResult = Result<Option<ObjectState>, String>;
 /// repeatedly.
 pub(super) type RefreshCache = RefCell<HashMap<InstanceId, RefreshResult>>;
 
-/// An attribute that was changed outside Anneal. Tracked separately, because comparing the old and
-/// new declarations would not reveal that the update affects it.
+/// An attribute that was changed outside Anneal, with its actual value and its value after the
+/// update. The old and new definitions may agree on this attribute, so comparing only those would
+/// not show the change.
 pub(super) struct DriftedAttribute {
     pub(super) name: String,
     pub(super) actual: Json,
@@ -47,7 +48,8 @@ impl Planner<'_> {
         };
         let reads = names.iter().filter_map(|name| {
             let definition = self.declared(name).filter(|it| needs_refresh(it))?;
-            // A computed configuration is known only once its sources are planned.
+            // Do not prefetch an object whose provider configuration references other resources.
+            // That configuration is known only after those resources have been planned.
             if (self.computed_config(&definition.type_name, &definition.body)).is_some() {
                 return None;
             }
@@ -144,8 +146,8 @@ impl Planner<'_> {
         row: &InstanceRow,
         private: Bytes,
     ) -> RefreshResult {
-        // The object cannot be located without private data. The provider's plan reports that
-        // error.
+        // Skip the refresh, because the provider cannot locate the object without its private data.
+        // The error is reported later, when the provider is asked for a plan.
         if private.is_empty() {
             return unrefreshed(private);
         }

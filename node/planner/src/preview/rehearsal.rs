@@ -1,5 +1,6 @@
-//! Rehearses the adoption of an exported stack. Each object is read and compared with its
-//! definition, using the values of the resources that were rehearsed before. Has no side effects.
+//! Previews the adoption of an exported stack with a dry run (a *rehearsal*) of each import. Each
+//! object is read and compared with its definition. References resolve to the values read for
+//! earlier resources. Has no side effects.
 
 use std::{
     collections::{BTreeSet, HashMap},
@@ -29,20 +30,24 @@ use super::{
 };
 use crate::submit::SubmitError;
 
-/// The provider whose `import` writes nothing in a read-only context.
+/// The only provider source for which a preview can dry-run an import, because its `import`
+/// modifies nothing when called with a read-only context.
 const REHEARSING_SOURCE: &str = "openstack";
-/// Placeholder for the id of a stack that does not exist yet. The id will differ from the id that
-/// the stack had before the export, so the placeholder reveals the objects that contain the old id.
+/// Placeholder for the id of the stack that the adoption will create. The new id will differ from
+/// the exported stack's id, so the preview correctly shows a change for every object that contains
+/// the old id.
 const NEW_STACK_ID: &str = "(new stack id)";
 
-/// The objects whose import is rehearsed, by resource name.
+/// The objects that the preview imports as a dry run, by resource name.
 pub(super) type RehearsedImports = HashMap<Text, ExistingObject>;
 
-/// An object as an import would record it, and the differences that drift repair would then undo.
+/// The result of a dry-run import: the state that would be stored, and the object's differences
+/// from its definition, which drift repair would revert.
 type Inspected = (ObjectState, Vec<PropertyDifference>);
 
 impl Planner<'_> {
-    /// Removes the imports that can be rehearsed from `imports`, and returns them.
+    /// Removes and returns the `imports` that a preview can perform as a dry run, because their
+    /// providers import without side effects.
     pub(super) fn take_rehearsed(&self, imports: &mut Vec<Import>) -> RehearsedImports {
         let can_rehearse = |import: &mut Import| {
             let definition = self.declared(&import.resource);
@@ -56,8 +61,9 @@ impl Planner<'_> {
         rehearsed.map(|it| (it.resource, it.object)).collect()
     }
 
-    /// Plans a resource of an adopted stack that has no instance yet. Returns `None` if the
-    /// resource is planned like any other new resource.
+    /// Plans a resource that is adopted from an exported stack and has no instance yet, by
+    /// performing its import as a dry run. Returns `None` if the resource must be planned like any
+    /// other new resource.
     pub(super) fn rehearse(
         &self,
         name: &Text,
@@ -179,7 +185,8 @@ fn refusal(reason: String) -> PlannedChange {
     }
 }
 
-/// Runs the import, and then the drift check that would follow the import.
+/// Imports the object as a dry run, then compares it with its definition as the first drift check
+/// after a real import would.
 async fn inspect(
     provider: &dyn Provider,
     ctx: &CallContext,
@@ -248,7 +255,8 @@ impl Progress for Remarks {
     }
 }
 
-/// A [`Lookup`] in which every value of a rehearsed resource is known.
+/// A [`Lookup`] for dry-run imports. Once a resource's object has been read, any attribute that the
+/// object lacks is null instead of unknown.
 struct RehearsedValues<'a> {
     planner: &'a Planner<'a>,
     planned: &'a dyn Lookup,
@@ -266,7 +274,8 @@ impl Lookup for RehearsedValues<'_> {
 
     fn attribute(&self, resource: &str, attribute: &str) -> Option<KnownValue> {
         self.planned.attribute(resource, attribute).or_else(|| {
-            // As on an engine, an attribute that the object lacks is null.
+            // If the object was read but lacks the attribute, return null instead of an unknown
+            // value, as an engine would.
             let (change, _) = self.planner.planned(resource)?;
             change.reference_id.as_ref().map(|_| KnownValue {
                 value: Value::Null,

@@ -156,7 +156,8 @@ impl Planner<'_> {
                 let paths: Vec<String> = because.iter().map(PropertyPath::to_string).collect();
                 planned_change.reason = format!("{} cannot be changed in place", paths.join(", "));
                 planned_change.forcing = because;
-                // The new object gets the template's values, even for ignored properties.
+                // Evaluate the properties again without `ignore_changes`, because a replacement is
+                // created with all of the template's values.
                 let created = evaluate(self.evaluator, &definition.body, lookup)?;
                 self.plan_replacement_attributes(definition, &created, &mut planned_change);
             }
@@ -271,7 +272,8 @@ impl Planner<'_> {
             Ok((_, known)) => known,
             Err(error) => return planned_change.set_plan_error(error),
         };
-        // Plans omit secrets. Assume that declared secrets keep their declared values.
+        // The provider's plan omits secret attributes. Treat a declared string property that is
+        // missing from the plan as a secret, and assume that it keeps its declared value.
         for (name, value) in &after.properties {
             if value.is_string() && !known.contains_key(name) {
                 known.insert(name.clone(), value.clone());
@@ -311,8 +313,8 @@ impl Planner<'_> {
             pointers: secret.into_iter().flatten().cloned().collect(),
             schema: self.schema(type_name),
         };
-        // Show drifted values only for resources without secrets. The provider may have moved or
-        // reordered a secret.
+        // Show drifted values only if the resource has no secrets. Secrets are masked by path, and
+        // the provider may report a secret at a different path or list position.
         for it in drifted.into_iter().filter(|_| mask.pointers.is_empty()) {
             before.insert(it.name.clone(), it.actual);
             after.properties.insert(it.name, it.planned);

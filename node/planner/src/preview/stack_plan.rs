@@ -30,7 +30,7 @@ const MAX_READ_WARNINGS: usize = 10;
 /// Selects the objects that are read for a plan.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Refresh {
-    /// Objects that would be updated or replaced, and those with recorded drift.
+    /// Read only the objects that the plan would update or replace, and those with recorded drift.
     Changed,
     All,
 }
@@ -48,10 +48,12 @@ pub(super) struct StackPlan {
     /// Planned resources, sorted by name.
     pub(super) resources: Vec<v1::PreviewResource>,
     pub(super) effects: PlanEffects,
-    /// The planned actions that can vary while the template and the stored stack stay the same.
+    /// The planned actions that may differ between two plans of the same template and stored stack,
+    /// for example because of drift. These actions are hashed into the plan id.
     pub(super) varying: Vec<v1::PreviewResource>,
-    /// Digests of the current values that the change would overwrite in Terraform objects, and of
-    /// the new values that depend on read-only resources.
+    /// Digests of values that can change between preview and apply, for inclusion in the plan id.
+    /// Covers the current values that the change would overwrite in Terraform objects, and new
+    /// values that come from read-only resources.
     pub(super) value_digests: Vec<Digest>,
     /// Set if a provider failed to produce a plan. The plan cannot be applied in that case.
     pub(super) plan_error: Option<SubmitError>,
@@ -61,7 +63,8 @@ pub(super) struct StackPlan {
     pub(super) warnings: Vec<v1::Problem>,
 }
 
-/// A stored resource, as far as a plan needs to know it without planning the resource.
+/// A summary of a stored resource, sufficient to decide whether the resource must be planned or can
+/// be reported as unchanged.
 pub(super) struct StoredResource {
     pub(super) name: Text,
     pub(super) type_name: Text,
@@ -241,8 +244,8 @@ impl StackPlan {
         };
         let is_terraform = is_hosted(type_name);
         let varies = is_terraform || change.volatile_inputs.is_some() || change.action == "replace";
-        // A read-only resource may return another result on every read, such as the current time.
-        // Only the values that other changes use are part of the plan id.
+        // Leave read-only resources out of the plan id, because a result such as the current time
+        // differs on every read. A result affects the id only through the changes that use it.
         let acts = change.action != "unchanged" && !change.is_read_only;
         if varies && acts && !change.was_removed_earlier {
             if is_terraform {

@@ -1,5 +1,6 @@
-//! Plans the consequences of values that are known only after apply. An unknown value may force a
-//! replacement, so this module also finds the values that certainly stay the same.
+//! Plans for property values that are known only after apply. Such a value may force a replacement.
+//! To avoid reporting replacements needlessly, this module also determines which values are certain
+//! to stay the same.
 
 use std::collections::BTreeSet;
 
@@ -18,7 +19,8 @@ use super::{
 };
 use crate::submit::{SubmitError, property_path};
 
-/// Substitutes for an unknown value when a provider is asked how a change would affect the object.
+/// A dummy value that replaces an unknown property value in a request to a provider. The provider's
+/// plan then shows whether changing that property would replace the object.
 const DIFFERENT_VALUE: &str = "(known after apply)";
 
 impl Planner<'_> {
@@ -58,8 +60,9 @@ impl Planner<'_> {
             .map(|pointer| property_path(&after.properties, pointer))
             .collect();
         if change.action == "replace" {
-            // Some providers assume that every unknown value differs. That holds only for the
-            // values of a new object.
+            // Some providers plan a replacement because they assume that every unknown value
+            // changes. If only unknown values force the replacement, treat it as merely possible,
+            // unless a value comes from an object that is created or replaced.
             let is_unknown =
                 |path: &PropertyPath| (unknown.iter()).any(|it| it.covers(path) || path.covers(it));
             let has_new_source =
@@ -84,8 +87,9 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns the properties that would force a replacement if the properties `names` had other
-    /// values than the object was given. Terraform providers report this in their own plans.
+    /// Asks whether changing the properties in `names` would replace the object, and returns the
+    /// properties that would force the replacement. Not needed for Terraform types, whose providers
+    /// include this information in their plans.
     pub(super) fn forcing_if_changed(
         &self,
         definition: &Definition,
@@ -110,7 +114,9 @@ impl Planner<'_> {
         if !immutable.is_empty() {
             return Ok(immutable);
         }
-        // The effect can depend on other properties, such as an update policy, so ask the provider.
+        // Whether a change forces a replacement can depend on other properties, such as an update
+        // policy. Ask the provider to plan an update that sets each property in `names` to a dummy
+        // value.
         let mut probe = PartlyEvaluated {
             unknown: Vec::new(),
             ..after.clone()
@@ -126,8 +132,9 @@ impl Planner<'_> {
         })
     }
 
-    /// Returns whether the object may be deleted together with a dependency that is deleted before
-    /// its replacement, even if no referenced value changes.
+    /// Returns whether the object may be deleted because a dependency is replaced with
+    /// delete-before-create. Such a replacement can delete dependents even if no value that they
+    /// reference changes.
     fn may_cascade(&self, definition: &Definition) -> bool {
         let may_delete_first = |reference: &Reference| {
             let name = &reference.resource;
@@ -142,7 +149,8 @@ impl Planner<'_> {
         definition.traits.replace_only && definition.references.iter().any(may_delete_first)
     }
 
-    /// Records the values that are known although the provider's plan does not report them.
+    /// Adds to `change` the attribute values that are predictable although the provider's plan
+    /// omits them. Applies only to existing objects of non-Terraform types.
     pub(super) fn plan_known_values(
         &self,
         definition: &Definition,
@@ -172,7 +180,8 @@ impl Planner<'_> {
             return Ok(());
         }
         let before = self.applied_properties(*id)?.unwrap_or_default();
-        // An attribute such as a file's `path` mirrors the immutable property of the same name.
+        // An attribute keeps its value if an immutable property of the same name is unchanged. For
+        // example, a file's `path` attribute mirrors its `path` property.
         let is_kept = |name: &&String| {
             let is_immutable = schema.property(name).map(|it| it.update) == Some(OnChange::Replace);
             let value = after.properties.get(*name).filter(|it| !it.is_null());
@@ -215,8 +224,9 @@ fn is_known(after: &PartlyEvaluated, property: &str) -> bool {
     unknown.all(|pointer| relative_pointer(pointer, property).is_none())
 }
 
-/// Plans the values of a nested template or group, which are copies of its properties. One unknown
-/// output does not make the other outputs unknown, and an update can change the id.
+/// Plans the outputs of the resource that represents a nested template or group, by copying them
+/// from its `attributes` property. Each output is known or unknown independently of the others. An
+/// update of this resource can also change its reference id.
 fn plan_nested_values(after: &PartlyEvaluated, change: &mut PlannedChange) {
     let unknown: Vec<&str> = (after.unknown.iter())
         .filter_map(|pointer| relative_pointer(pointer, "attributes"))

@@ -14,14 +14,15 @@ use anneal_store::replica::Replica;
 pub(crate) use self::compliant::{CompliantStacks, StackVersion};
 use super::{error::SubmitError, prepare::Compiler};
 
-/// The policy under which one job runs.
+/// Enforces a namespace's policy during a single compilation or proposal.
 pub(crate) struct Admission {
     pub(crate) policy: Policy,
     pub(crate) policy_version: u64,
     compliant: Arc<CompliantStacks>,
     replica: Replica,
     registry: Arc<Registry>,
-    /// The first forbidden plugin. The front end passes on only the message of the violation.
+    /// The violation for the first requested plugin that the policy forbids. Saved here because the
+    /// front end reduces the error to a message string.
     forbidden_plugin: OnceLock<Violation>,
 }
 
@@ -58,8 +59,9 @@ impl Admission {
             .read(|state| state.stack_named(namespace, name))
     }
 
-    /// Checks a change to the stack `name` against the allow-lists and the limits. Returns the
-    /// stack's current version if the stack is compliant both before and after the change.
+    /// Checks a change to the stack `name` against the namespace's allow-lists and limits. Returns
+    /// the stack's current version if the whole stack satisfies the allow-lists both before and
+    /// after the change, so that the caller can cache that result.
     pub(crate) fn check(
         &self,
         name: &str,
@@ -75,7 +77,9 @@ impl Admission {
         Ok(base)
     }
 
-    /// Returns the stack's current version if the resources outside `difference` need no check.
+    /// Returns the stack's current version if its stored resources satisfy the allow-lists and
+    /// `difference` keeps their plugins. Only the resources in `difference` then need to be
+    /// checked.
     fn compliant_base(&self, stack: StackId, difference: &Difference) -> Option<StackVersion> {
         let revision = || self.replica.read(|it| Some(it.stack(stack)?.row.revision));
         let version = StackVersion {
@@ -83,8 +87,8 @@ impl Admission {
             revision: revision().filter(|_| self.policy.has_allow_lists())?,
             policy_version: self.policy_version,
         };
-        // While an earlier change is applied in steps, a superseded declaration can still create an
-        // object that the scan does not see.
+        // Do not report the stack as compliant while a large change is still being applied. Until
+        // then, an old declaration that the scan does not see can still create an object.
         let scan = || {
             !self.replica.read(|state| state.has_pending_changes(stack))
                 && self.compliance().check_stack(stack).is_ok()
@@ -110,7 +114,8 @@ impl Compiler {
         self.admission =
             Admission::of(replica, &self.registry, &self.compliant, namespace).map(Arc::new);
         if let Some(admission) = &self.admission {
-            // A custom constraint calls its provider even if no resource uses that provider.
+            // Disable the custom constraints of providers that the policy forbids. Checking such a
+            // constraint would call the provider even if no resource uses it.
             self.checkers.retain(|provider| {
                 let schemas = provider.schemas().iter();
                 let mut sources = schemas.filter_map(|schema| schema.source.as_deref());
@@ -129,7 +134,8 @@ impl Compiler {
         (self.admission.iter()).try_for_each(|it| it.check(&header.name, difference).map(drop))
     }
 
-    /// Checks a template by itself, because a validation does not say which stack is replaced.
+    /// Checks a template against the namespace's policy without regard to any existing stack,
+    /// because a validation request names no stack.
     pub(super) fn admit_template(&self, difference: &Difference) -> Result<(), SubmitError> {
         let Some(admission) = &self.admission else {
             return Ok(());

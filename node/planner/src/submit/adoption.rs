@@ -1,5 +1,6 @@
-//! Detects changes that may adopt an existing object through a property such as `adopt: true`.
-//! Whether an object exists is known only when its provider runs, so this module errs towards yes.
+//! Detects changes that may adopt an existing object through a property such as `adopt: true`. Only
+//! the provider can tell, during apply, whether such an object exists. When in doubt, this module
+//! assumes that the change adopts an object.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -76,8 +77,9 @@ pub(super) fn disable_rollback(
 struct RollbackScope<'a> {
     stored: &'a dyn StackReader,
     base: Option<&'a CurrentStack>,
-    /// The definition that the rollback restores for each changed resource and transitive
-    /// dependent, or `None` if the rollback removes the resource.
+    /// Maps each changed resource, and each of its transitive dependents, to the digest of the
+    /// definition that a rollback would restore. `None` means that the rollback would remove the
+    /// resource.
     settled: BTreeMap<Text, Option<Digest>>,
 }
 
@@ -127,7 +129,8 @@ impl<'a> RollbackScope<'a> {
         })
     }
 
-    /// Returns the first resource that has adoption enabled and may get a new object.
+    /// Returns the first resource that could adopt an existing object: the change may create or
+    /// replace the resource, and a property such as `adopt` may be true.
     fn first_adopting(
         &self,
         compiler: &Compiler,
@@ -174,7 +177,8 @@ impl<'a> RollbackScope<'a> {
         let (Some(property), Some(schema)) = (adoption_property(type_name), schema) else {
             return Ok(false);
         };
-        // A definition that cannot be evaluated with the current values may be valid with new ones.
+        // If evaluation fails, assume that the resource may adopt an object. The definition may
+        // become valid once the referenced values have changed.
         let evaluate = |body: &[u8]| compiler.frontend.evaluate_partial(body, lookup).ok();
         let Some(after) = evaluate(body) else {
             return Ok(true);
@@ -195,7 +199,8 @@ impl<'a> RollbackScope<'a> {
     }
 }
 
-/// A [`Lookup`] in which the values of the affected resources are unknown.
+/// A [`Lookup`] that returns the stack's current values, but reports every value of a resource in
+/// `affected` as unknown.
 struct UnaffectedValues<'a> {
     current: &'a dyn Lookup,
     affected: &'a BTreeMap<Text, Option<Digest>>,

@@ -32,8 +32,8 @@ impl Compiler {
         }
     }
 
-    /// Runs part of a job on a separate budget, so that the rest can continue even if that part
-    /// runs out.
+    /// Runs `part` with its own limits on steps and memory, so that the rest of the job can
+    /// continue even if `part` exhausts them.
     pub(crate) fn on_separate_budget<T>(
         &self,
         part: impl FnOnce() -> Result<T, SubmitError>,

@@ -1,8 +1,10 @@
-//! Holds values that describe the desired resources of a stack, such as the index of a compilation.
+//! Caches data that is derived from a stack's desired resources, such as the index for incremental
+//! compilation.
 //!
-//! A value is offered when a change is prepared, although the change may be a preview or may be
-//! rejected. The first lookup therefore compares the change with the stack's history. The cache
-//! needs no invalidation, and knows nothing about proposals or leadership.
+//! A value is added when a change is prepared. That change may never be applied, because it is a
+//! preview or is rejected. The first lookup therefore checks the stack's history to confirm that
+//! exactly this change was applied. As a result, the cache needs no invalidation, and does not
+//! depend on proposals or leadership.
 
 use std::{
     collections::VecDeque,
@@ -24,7 +26,8 @@ use super::reader::{CurrentStack, StackReader, each_desired};
 const MAX_BYTES: usize = 256 << 20;
 /// Maximum number of values. Every operation scans all entries.
 const MAX_ENTRIES: usize = 1024;
-/// Maximum number of values per stack: for the current revision, a submission and a preview.
+/// Maximum number of cached values per stack. Allows one each for the current revision, a
+/// submission in progress and a preview.
 const MAX_ENTRIES_PER_STACK: usize = 3;
 
 /// A cache with a value for the newest revision of each stack. Clones share the entries.
@@ -54,7 +57,8 @@ impl<T> Clone for StackCache<T> {
 }
 
 impl<T> StackCache<T> {
-    /// Adds a value of size `bytes` that describes `base` after `difference` has been applied.
+    /// Caches `value`, which takes `bytes` of memory. The value describes the stack as it will be
+    /// if `difference` is applied to `base`, and is used only if that happens.
     pub(crate) fn offer(
         &self,
         header: &v1::SubmitHeader,
@@ -88,8 +92,8 @@ impl<T> StackCache<T> {
         entries.truncate(MAX_ENTRIES);
     }
 
-    /// Returns a value that describes exactly the desired resources of `current`. The first lookup
-    /// after a change reads all resources of that change.
+    /// Returns the cached value for the revision `current`, if any. The first lookup after a change
+    /// reads all resources of that change, to verify that the value matches the stored stack.
     pub(crate) fn get(
         &self,
         header: &v1::SubmitHeader,
@@ -102,7 +106,8 @@ impl<T> StackCache<T> {
         let own = Vec::from_iter((self.entries().iter().filter(|it| it.is_for(header))).cloned());
         let is_applied = |it: &Arc<Entry<T>>| applied(stored, it.base, current) == Some(it.change);
         let found = own.into_iter().find(is_applied);
-        // The reads are not atomic, so they may have seen a later revision.
+        // Check that the stack is still at the same revision. The reads above are not atomic, so
+        // they may have seen a concurrent change.
         let now = stored.stack(&header.namespace, &header.name)?;
         let base = (current.id, current.revision);
         if (now.id, now.revision) != base {
@@ -138,7 +143,8 @@ fn digest_of(difference: &Difference) -> blake3::Hash {
     hasher.finish()
 }
 
-/// Returns the digest of the change from `base` to `current`, or `None` if that change is unknown.
+/// Hashes the resource changes that were actually applied between `base` and `current`. Returns
+/// `None` if `current` is neither `base` nor its next revision, or if the history is unavailable.
 fn applied(
     stored: &dyn StackReader,
     base: Option<(StackId, Revision)>,
@@ -152,7 +158,8 @@ fn applied(
         Some(base) if base == (current.id, current.revision) => {}
         Some((id, base)) if id == current.id && base.0 + 1 == current.revision.0 => {
             let history = stored.resource_history(id, current.revision).ok()?;
-            // A discarded history would look like a revision without changes.
+            // Check that the revision's history has not been pruned. A pruned history is empty, and
+            // would be mistaken for a revision that changed nothing.
             stored.revision(id, current.revision).ok()??;
             for (name, _) in history {
                 hasher.add(&name, stored.desired(id, &name).as_ref().map(Into::into));
@@ -204,7 +211,8 @@ impl<'a> From<&'a DesiredRow> for Declaration<'a> {
 #[derive(Default)]
 struct ChangeHasher {
     hasher: blake3::Hasher,
-    /// The settings of the previous resource. Settings are slow to encode and mostly repeat.
+    /// The settings of the resource that was hashed last. Encoding settings is slow, so it is
+    /// skipped in the common case that the next resource has the same settings.
     settings: (Policy, TypeTraits),
 }
 
@@ -226,7 +234,8 @@ impl ChangeHasher {
             self.field(b'e', name.as_bytes());
         }
         let policy = Policy {
-            // The state machine maintains this field, and differences ignore it.
+            // Exclude `moved_from` from the hash. The state machine maintains the field, so the
+            // stored value can differ from the proposed value.
             moved_from: None,
             ..declaration.policy.cloned().unwrap_or_default()
         };

@@ -281,7 +281,8 @@ impl ConstraintChecks {
             return;
         }
         self.checks.push(PendingCheck {
-            // The check runs after the job, outside of its sandbox scope.
+            // Bind the provider to the current sandbox now. The check runs after the compilation
+            // job has finished, when the sandbox is no longer in scope.
             provider: anneal_provider::Sandbox::current().wrap(provider),
             configured: Arc::clone(&self.configured[config_index]),
             constraint: constraint.to_owned(),

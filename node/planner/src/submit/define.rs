@@ -369,7 +369,8 @@ fn policy(meta: &template::Meta, schema: Option<&TypeSchema>, read_only: bool) -
             replace: meta.restricted_actions.contains("replace"),
         },
         always_update: schema.is_some_and(|schema| schema.renewed),
-        // Deleting a read-only resource destroys nothing, even inside a stateful nested template.
+        // Ignore `stateful` on a read-only resource, which may have inherited the setting from a
+        // nested template. Deleting such a resource destroys no data.
         stateful: meta.stateful.filter(|_| !read_only),
         allow_destructive_repair: meta.allow_destructive_repair,
         read_only,
@@ -412,7 +413,8 @@ fn classify(
         replace_only: schema.is_recreated_with_dependencies(),
         outlives_engine: capabilities.outlives_engine,
         realm: 0,
-        // The state machine already treats types with derived ids as stateless.
+        // The flag is unnecessary for a type with `derived_id`. Such a type has no external object,
+        // so the state machine treats it as stateless anyway.
         stateless: !capabilities.derived_id && (is_read_only || !schema.stateful),
     };
     Classification {

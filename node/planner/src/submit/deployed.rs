@@ -23,9 +23,9 @@ pub(super) struct DeployedStack<'a> {
     header: &'a v1::SubmitHeader,
     /// `None` if the stack does not exist yet.
     now: Option<&'a CurrentStack>,
-    /// The groups of the deployed revision, compiled on first use. Compiling is necessary because
-    /// an `OS::stack_id` output is stored only if another resource refers to it and its whole
-    /// template has been created.
+    /// The groups of the deployed revision, obtained by recompiling that revision on first use.
+    /// Stored state is not enough to identify the members: a member's `OS::stack_id` output is
+    /// stored only if another resource references it and the member has been fully created.
     groups: OnceCell<Result<Option<NestedTemplateView>, SubmitError>>,
     /// The result of [`DeployedGroups::uses_heat_form`], computed on first use.
     uses_heat_form: OnceCell<bool>,
@@ -143,7 +143,8 @@ impl DeployedGroups for DeployedStack<'_> {
 
     fn uses_heat_form(&self) -> bool {
         let is_requested = || match (self.header.verb(), self.now) {
-            // An automatic expansion has no verb and no client.
+            // An unspecified verb means that the cluster is recompiling the stack on its own. No
+            // client has set `heat_groups`, so use the setting stored with the stack.
             (v1::Verb::Unspecified, Some(now)) => self.has_heat_form(now),
             _ => self.header.heat_groups,
         };

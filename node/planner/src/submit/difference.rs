@@ -43,7 +43,8 @@ fn is_inside_deferred(name: &str, deferred: &[String]) -> bool {
     deferred.iter().any(is_within)
 }
 
-/// Returns the difference that creates a new stack.
+/// Converts a compiled declaration to the change that creates the stack, in which every resource is
+/// new.
 pub(crate) fn for_new_stack(declared: StackDeclaration) -> Difference {
     Difference {
         set: declared.resources,
@@ -66,7 +67,8 @@ pub(crate) fn for_existing_stack(
     of_changes(current, declared, remove)
 }
 
-/// Returns the difference for a declaration that lists only the changed resources.
+/// Builds the difference from changes that are already known: `declared` lists only the changed
+/// resources, and `remove` names the removed resources.
 pub(crate) fn of_changes(
     current: &CurrentStack,
     declared: StackDeclaration,

@@ -62,10 +62,12 @@ impl Export {
     pub(crate) fn environment(&self, name: &str) -> Option<SubmittedFile> {
         let mut environment = self.environment.clone()?;
         environment.retain(|_, section| !is_empty_value(section));
-        // This section only describes how Heat stored the parameters.
+        // Drop the list of parameters that Heat stored in encrypted form, which is irrelevant
+        // outside Heat.
         environment.shift_remove("encrypted_param_names");
         if let Some(Value::Object(registry)) = environment.get_mut("resource_registry") {
-            // Heat maps each template file that it has loaded to itself.
+            // Drop empty entries, and entries that map a name to itself. Heat adds such an entry
+            // for every template file that it has loaded.
             registry.retain(|name, entry| !is_empty_value(entry) && entry != name);
         }
         Some(SubmittedFile {

@@ -62,7 +62,8 @@ pub(super) fn disable_rollback(
     Some(rollback_disabled("the imported objects"))
 }
 
-/// Returns the warning that `on_failure` was changed to protect `objects`.
+/// Returns the warning that `on_failure` was changed from `rollback` to `halt`. `objects` describes
+/// the objects that a rollback would have deleted.
 pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
     v1::Problem {
         severity: "warning".to_owned(),
@@ -75,9 +76,9 @@ pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
     }
 }
 
-/// Lets each declared resource that has no object adopt one left behind by a lost cluster.
-/// Resources that may already have an object are skipped, and left for a probe or an operator to
-/// resolve.
+/// Marks each declared resource that has no object yet, so that the resource adopts a matching
+/// object left behind by a lost cluster. Skips resources whose object may already exist; a probe or
+/// an operator must resolve those.
 pub(super) fn adopt_leftovers(
     stored: &dyn StackReader,
     current: Option<&CurrentStack>,
@@ -140,8 +141,9 @@ pub(super) fn drop_undeclared(
     warnings.collect()
 }
 
-/// Attaches the exported provider state to imports of plugin types, which need more than an id to
-/// identify an object, and of the types in [`WITH_SECRET_DATA`].
+/// Copies each resource's private provider state from `exported` to its import. Applies to
+/// Terraform plugin types, which need more than an id to identify an object, and to the types in
+/// [`WITH_SECRET_DATA`].
 pub(super) fn attach_provider_state(
     imports: &mut [Import],
     exported: &ExportedState,
@@ -163,9 +165,10 @@ pub(super) fn attach_provider_state(
     }
 }
 
-/// Disambiguates distinct objects that share an id by adding a suffix, using their exported
-/// provider state to tell them apart. An object that another resource already owns keeps its plain
-/// id, so that the state machine rejects the import.
+/// Makes the physical ids of imports unique. Distinct objects can have the same id; they are told
+/// apart by their exported provider state, and get a suffix. An object that another resource
+/// already owns gets no suffix, so that the state machine detects the duplicate and rejects the
+/// import.
 ///
 /// # Errors
 ///
@@ -221,8 +224,9 @@ pub(crate) fn disambiguate_ids(
     Ok(())
 }
 
-/// Returns imports that restore the exported data of resources that have no external object. Each
-/// resource keeps its id from `imports`, unless another resource already uses that id.
+/// Returns the imports for exported resources that consist only of data and have no external
+/// object. Each import restores the exported data, and also the id from `imports` unless another
+/// resource already uses that id.
 pub(super) fn data_only_imports(
     registry: &Registry,
     stored: &dyn StackReader,

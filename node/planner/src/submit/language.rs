@@ -1,4 +1,5 @@
-//! Keeps templates and Terraform configurations apart: a stack never changes its language.
+//! Prevents a stack that was created from a template from being updated with a Terraform
+//! configuration, and vice versa.
 
 use anneal_definition::head_language;
 
@@ -52,7 +53,8 @@ pub(crate) fn check_prevent_destroy(
     }
     let mut protected = None;
     each_desired(stored, current.id, |resource, desired| {
-        // In a configuration, only `prevent_destroy` compiles to this policy.
+        // `prevent_destroy` is stored as `allow_destructive_repair: false`. No other Terraform
+        // setting produces that value.
         let policy = desired.policy.as_deref();
         if policy.is_some_and(|it| it.allow_destructive_repair == Some(false)) {
             protected.get_or_insert(resource);

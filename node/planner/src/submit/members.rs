@@ -79,8 +79,8 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
     let Some(resource) = id.and_then(|id| state.resource(id)) else {
         return MemberHealth::Incomplete;
     };
-    // Count a resource that is waiting to retry as failed, so that a preview and the subsequent
-    // update agree.
+    // Count a resource as failed from its first failed attempt, even while retries continue.
+    // Otherwise, its health could change between a preview and the update that follows.
     let has_failed =
         resource.attempts > 0 || matches!(resource.phase, Some(Phase::Failed | Phase::OnHold));
     let current = resource.current.filter(|current| current.wanted);
@@ -153,12 +153,13 @@ impl Activity for StackActivity<'_> {
         has_work && self.replica.read(can_move) == Some(true)
     }
 
-    /// Returns the time of the latest user update or of the oldest retained event, whichever is
-    /// later.
+    /// Returns the time before which all scaling signals are ignored: that of the latest user
+    /// update or of the oldest retained event, whichever is later.
     ///
-    /// Ignored signals are evaluated again after each later event, and must stay ignored. The
-    /// evidence for ignoring a signal can disappear when an update renames the group or policy, or
-    /// when old events expire, so all earlier signals count as outdated.
+    /// An ignored signal is evaluated again after each later event, and must be ignored again.
+    /// However, the reason for ignoring it can be lost when an update renames the group or policy,
+    /// or when old events expire. Ignoring all earlier signals prevents such a signal from taking
+    /// effect late.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError> {
         let oldest = self
             .replica
@@ -192,7 +193,9 @@ impl Activity for StackActivity<'_> {
                 None => updated_ms.saturating_add(cooldown_ms),
             });
         }
-        // The update is too far back. Any older signal may have been ignored, and must stay so.
+        // The update's events were not found, so the end of its cooldown is unknown. Extend the
+        // cooldown at least to the oldest scanned event. An earlier signal may already have been
+        // ignored, and must not take effect now.
         Ok(oldest_ms.max(updated_ms.saturating_add(cooldown_ms)))
     }
 

@@ -36,10 +36,12 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const HEADROOM_DIVISOR: u64 = 8;
 /// Maximum headroom, in bytes.
 const MAX_HEADROOM_BYTES: u64 = 256 << 20;
-/// Maximum size of a small submission, in bytes. Small submissions use the headroom
-/// ([`MAX_HEADROOM_BYTES`]), so they never wait for the memory of a large one.
+/// A submission of at most this many bytes counts as small. Small submissions may use the memory
+/// that is set aside for other work (see [`MAX_HEADROOM_BYTES`]), so they never wait for a large
+/// submission to release memory.
 const SMALL_BYTES: u64 = 2 << 20;
-/// Total bytes of headroom that the small submissions of one namespace may use.
+/// Maximum memory that all small submissions of a namespace together may take from the headroom
+/// (the memory set aside for other work), in bytes.
 const SMALL_TOTAL_BYTES: u64 = 32 << 20;
 /// Memory needed to process a document, as a multiple of its size. Covers the source, its syntax
 /// tree and the compiled definitions, which are held until the change is in the log.
@@ -99,7 +101,8 @@ enum Admission {
 }
 
 impl ClaimTable {
-    /// Whether the memory released by finished submissions has had time to show up as free.
+    /// Returns whether `RELEASE_DELAY` has passed since a submission last released memory. Until
+    /// then, the system may still report that memory as used.
     fn is_settled(&self) -> bool {
         let released = self.released_at;
         released.is_none_or(|at| at.elapsed() > RELEASE_DELAY)
@@ -110,7 +113,8 @@ impl ClaimTable {
         claims.filter(move |(other, _)| *other != id)
     }
 
-    /// Returns the other claims of the same namespace.
+    /// Returns the memory reservations of the other submissions in the same namespace as submission
+    /// `id`.
     fn same_namespace(&self, id: u64) -> impl Iterator<Item = (u64, Reservation)> {
         let namespace = self.namespaces.get(&id);
         let others = self.others(id);
@@ -175,8 +179,10 @@ impl ClaimTable {
         if let Some(never) = self.check_never_fits(id, working.saturating_sub(received), free) {
             return never;
         }
-        // Limit a namespace's uploads and queued submissions to as many bytes as could be compiled
-        // at once, which leaves most memory to other namespaces. Older submissions have priority.
+        // Keep a single namespace from filling memory with uploads. Its uploads and queued
+        // submissions may total only as many bytes as could be compiled at once. Compiling needs
+        // `WORKING_FACTOR` times the upload size, so most memory stays free for other namespaces.
+        // Only older submissions count against this upload, which gives them priority.
         let older = self.same_namespace(id);
         let older = older.filter(|(other, share)| *other < id && !share.is_working);
         let older: u64 = older.map(|(_, share)| share.used).sum();
@@ -438,9 +444,10 @@ impl Claim {
         })
     }
 
-    /// Checks whether a request through the allowance was denied.
+    /// Checks whether the compiler was denied memory that it requested through `allowance`.
     ///
     /// # Errors
+    ///
     /// Returns the error of the denied request.
     pub(crate) fn check(&self) -> Result<(), SubmitError> {
         let Some(state) = &self.0 else { return Ok(()) };
@@ -504,8 +511,9 @@ impl ClaimState {
                         return Err(no_memory(needed, available));
                     }
                     Admission::Never { .. } | Admission::Later => {
-                        // Also poll, because the notification arrives before the memory is reported
-                        // as free.
+                        // Retry when another submission releases memory, and also periodically. The
+                        // notification alone is not enough, because the system reports released
+                        // memory as free only after a delay.
                         tokio::select! {
                             () = released => {}
                             () = sleep(POLL_INTERVAL) => {}
@@ -524,8 +532,9 @@ impl ClaimState {
         })
     }
 
-    /// Grants `wanted` if possible. Also returns whether recently released memory is already
-    /// reported as free.
+    /// Reserves `wanted` if enough memory is available, and returns the decision. The flag is false
+    /// if a submission released memory so recently that the system may not report that memory as
+    /// free yet.
     fn try_grant(&self, wanted: Reservation) -> (Admission, bool) {
         let mut table = self.shared.table();
         let admission = table.admit(self.id, wanted, &self.shared.machine);

@@ -1,4 +1,5 @@
-//! Records the `nested_update` of a submission, for the compiler to apply.
+//! Handles submissions that update a nested stack directly. The request's `nested_update` is stored
+//! in the root stack's hidden parameters, from which the compiler applies it.
 
 use anneal_definition::ParameterValues;
 use anneal_definition::nested::{clear_overrides, store_override};
@@ -12,11 +13,12 @@ use super::{
     reader::{CurrentStack, StackReader},
 };
 
-/// Adds the submission's change to a nested stack to `values`. A submission without such a change
-/// updates the root stack, which ends the earlier changes.
+/// If the submission updates a nested stack directly, stores that update as an override in
+/// `values`. Otherwise, the submission updates the root stack, and earlier overrides are cleared.
 ///
 /// # Errors
-/// Returns an error if the change is malformed, or its nested stack does not exist.
+///
+/// Returns an error if the update is malformed, or its nested stack does not exist.
 pub(super) fn record(
     header: &v1::SubmitHeader,
     stored: &dyn StackReader,

@@ -19,7 +19,8 @@ const PLAN_ID_CHARS: usize = 32;
 
 /// Returns the plan id for the base and difference of `prepared`.
 pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String {
-    // Imports are specified when the change is submitted, and are not part of the plan.
+    // Exclude imports from the plan id, because they are specified when the change is submitted,
+    // not when it is planned.
     let difference = Difference {
         imports: Vec::new(),
         ..prepared.difference.clone()
@@ -70,8 +71,8 @@ pub fn with_effects(
     truncated_hex(&hasher)
 }
 
-/// Extends a plan id with the instances that applying the plan approves or replaces. Also separates
-/// the plan that deletes a stack from a plan that only removes all its resources.
+/// Hashes the instances that the plan approves or replaces into `plan_id`. Also gives a plan that
+/// deletes the stack a different id than a plan that only removes all its resources.
 pub(crate) fn with_consent(
     plan_id: String,
     verb: v1::Verb,

@@ -177,7 +177,8 @@ impl Compiler {
             });
         let mut options = difference::merge_options(header.options, options);
         options.tags = difference::merge_tags(header.tags.as_ref(), options.tags)?;
-        // Recreating a stack during its deletion clears the suspension.
+        // If the submission recreates a stack that is being deleted, the new stack does not inherit
+        // the `suspended` option.
         options.suspended &= !before.deleting;
         let texts = SourceTexts::read(received)?;
         let given = TemplateSource {
@@ -206,7 +207,8 @@ impl Compiler {
         let deployed = DeployedStack::new(self, stored, header, base.as_ref());
         let settings = Settings::new(level, header, &options);
         let earlier = self.cached_index(stored, header, base.as_ref(), &settings);
-        // Imports are checked against the whole declaration.
+        // Do not compile incrementally if the submission imports objects, because validating
+        // imports requires all declared resources.
         let earlier = earlier.filter(|_| header.imports.is_empty() && given.exported.is_none());
         let declared = self.declare(level, given, before, options, Some(&deployed), earlier);
         deployed.finish()?;
@@ -377,7 +379,8 @@ impl Compiler {
             return Err(error::update_timeout_error(given.template.name));
         }
         if level < Feature::StackOperations.since() {
-            // Members running the first release cannot decode a head with this field.
+            // Do not store the original CloudFormation source at this feature level. Members that
+            // run the first release cannot decode a stored template that has the `written` field.
             compiled.head.written.clear();
         }
         let values = &mut compiled.parameters;
@@ -434,7 +437,8 @@ struct TemplateSource<'a> {
     files: &'a Files,
     /// State of the exported stack, if the submission adopts one.
     exported: Option<&'a Exported>,
-    /// Set if the template is being indexed, in which case `template` may be an excerpt.
+    /// Set if this compilation builds an index for later submissions. In that case, `template` may
+    /// have its unchanged resources omitted.
     resubmission: Option<&'a Resubmission<'a>>,
 }
 
@@ -443,7 +447,8 @@ struct CompileExtras {
     custom_checks: Vec<CustomCheck>,
     parameters: ParameterValues,
     moved: Moved,
-    /// The removed resources, if the declaration leaves out unchanged resources.
+    /// The names of the removed resources. Set only after an incremental compilation, where a
+    /// resource that is missing from the declaration may just be unchanged.
     removed: Option<Vec<String>>,
     index: Option<Arc<dyn CompileIndex>>,
     warnings: Vec<v1::Problem>,

@@ -93,14 +93,16 @@ pub trait StackReader: Send + Sync {
     /// Returns the cluster's feature level.
     fn feature_level(&self) -> u32;
 
-    /// Returns whether `physical_id` is already used by an instance of `type_name`, which is a type
-    /// without external objects.
+    /// Returns whether an instance of `type_name` already has `physical_id`. Only for types that
+    /// manage no external object, such as `OS::Heat::Value`.
     fn is_id_in_use(&self, type_name: &str, physical_id: &str) -> bool;
 
-    /// Returns the provider's private data for each instance that owns an object with `physical_id`
-    /// in `realm`.
+    /// Finds the instances of `type_name` that own an object with `physical_id`, and returns the
+    /// provider's private data for each. `realm` identifies where the object is located, such as a
+    /// region.
     ///
     /// # Errors
+    ///
     /// Returns an error if storage cannot be read.
     fn owner_states(
         &self,

@@ -21,8 +21,8 @@ const MAX_FILES: usize = 10_000;
 /// Maximum total size of a submission, as a multiple of the template size limit. This leaves as
 /// much space for files as for the template.
 const TOTAL_SIZE_FACTOR: usize = 2;
-/// Estimated memory cost of each JSON value in an export, expressed as the equivalent number of
-/// template bytes. An export is parsed entirely in memory.
+/// For memory accounting, each JSON value in an exported stack counts as this many bytes of
+/// template text. An export is parsed entirely in memory.
 const EXPORT_VALUE_BYTES: usize = 25;
 /// The flag that sets the template size limit.
 const TEMPLATE_FLAG: &str = "--max-template-bytes";
@@ -180,7 +180,8 @@ pub(crate) fn is_revert(header: &v1::SubmitHeader) -> bool {
     matches!(header.verb(), v1::Verb::Delete | v1::Verb::Rollback)
 }
 
-/// Rejects inputs that the header's verb would otherwise ignore.
+/// Rejects inputs that do not apply to the requested operation, such as parameters on a delete,
+/// instead of silently ignoring them.
 fn check_verb_fields(header: &v1::SubmitHeader, has_documents: bool) -> Result<(), SubmitError> {
     let has_inputs = has_documents
         || !header.parameters.is_empty()
@@ -211,7 +212,8 @@ pub struct SubmissionReceiver {
     header: Option<v1::SubmitHeader>,
     files: Vec<PartialFile>,
     bytes: usize,
-    /// Upper bound of the number of JSON values in the export so far.
+    /// Upper bound on the number of JSON values received so far, if the upload is an exported
+    /// stack.
     export_values: usize,
     is_complete: bool,
 }

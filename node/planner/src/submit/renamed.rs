@@ -52,7 +52,8 @@ pub(crate) fn detect_renames(
             continue;
         };
         let definition_row = stored.definition(digest)?;
-        // Reverting a rename moves the object back to its previous name.
+        // If the resource was renamed earlier and its former name is declared again, treat the
+        // change as the reverse rename, so that the object is kept.
         let before = desired.policy.as_ref().and_then(|it| it.moved_from.clone());
         let before = before.filter(|before| {
             types.get(before) == Some(&definition_row.type_name) && !moves.contains_key(before)
@@ -161,7 +162,8 @@ fn explicit_moves(
             }
             None => {
                 let existing = stored.desired(current.id, new).and_then(|it| it.definition);
-                // A condition excludes the new resource, so the old one is simply deleted.
+                // The target of the move has no definition, because a condition disables it. Ignore
+                // the move, so that the old resource is deleted.
                 let Some(_) = existing else { continue };
                 format!("{new} already exists and has its own object")
             }

@@ -210,9 +210,9 @@ fn content<T>(
     }
 }
 
-/// Scans the changes that are still being applied, and returns the names of the resources whose
-/// desired state satisfies the predicate. Items applied during the scan may be missed, so the
-/// caller must scan the stack's resources afterwards.
+/// Returns the names of the resources that satisfy `so` in changes that are committed but not fully
+/// applied yet. A resource that is applied during this scan may be missed, so the caller must scan
+/// the stack's resources afterwards.
 fn waiting(
     replica: &Replica,
     stack: StackId,
@@ -241,7 +241,8 @@ fn waiting(
     found
 }
 
-/// Returns the names whose desired state in the newest revision still satisfies the predicate.
+/// Filters `names` to the resources whose declaration in the stack's newest revision satisfies
+/// `matches`.
 fn filter_declared(
     state: &StateMachine,
     stack: StackId,

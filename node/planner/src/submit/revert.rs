@@ -77,10 +77,12 @@ impl Compiler {
     }
 }
 
-/// Returns the revision that a rollback to `to` restores, which defaults to the last settled
-/// revision. Includes the automatic expansions that directly follow that revision.
+/// Returns the revision that a rollback restores. Starts from `to`, or by default from the last
+/// settled revision. If that revision is directly followed by revisions that the cluster created to
+/// expand groups or nested templates, returns the last of those.
 ///
 /// # Errors
+///
 /// Returns an error if the revision does not exist, or storage cannot be read.
 pub(crate) fn rollback_target(
     stored: &dyn StackReader,

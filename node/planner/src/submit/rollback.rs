@@ -236,11 +236,12 @@ fn restore_blob(
     }
 }
 
-/// Prevents the next automatic recompilation from undoing an automatic rollback.
+/// Prevents the cluster from recompiling a stack into the failed state again after an automatic
+/// rollback.
 ///
-/// The values that determine a group's contents may still be the ones that caused the failure. This
-/// function marks them as rejected, so that the resources that depend on them report an error until
-/// the values change.
+/// A group's contents can depend on another resource's attribute, which may still have the value
+/// that caused the failure. This function marks such values as rejected. The resources that depend
+/// on them then report an error until the values change.
 pub(crate) fn reject_failed_values(
     frontend: &dyn Frontend,
     stored: &dyn StackReader,
@@ -377,8 +378,9 @@ mod tests {
         assert_eq!((difference.set.len(), difference.options), (1, None));
     }
 
-    /// Returns the parameter values of a stack with a scaling policy, a scaling group, and a
-    /// deferred group whose count resolved to `known`.
+    /// Returns the hidden parameters of a test stack that has a scaling policy, a scaling group,
+    /// and a group whose `count` comes from another resource. `known` is the resolved value of that
+    /// `count`.
     fn scaled(processed: Option<u64>, scaled_ms: Option<u64>, known: u64) -> ParameterValues {
         let value = |value| ParameterValue {
             value,

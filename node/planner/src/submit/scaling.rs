@@ -42,8 +42,9 @@ pub(crate) fn policy(
         let resource = state.resource(state.resource_named(current_stack.id, name)?)?;
         let current = resource.current?;
         let is_policy = is_scaling_policy(state.definition(current.row.definition)?.0);
-        // A policy depends on its group, so a failed member blocks it. Let a blocked policy act
-        // anyway, so that it can still shrink the group.
+        // A scaling policy normally acts only when settled. However, the policy depends on its
+        // group, so a failed member keeps it from settling. If the stack cannot make progress, let
+        // the policy act anyway, so that it can still shrink the group.
         let is_blocked = resource.unsettled > 0 && !state.stack(current_stack.id)?.can_progress;
         let can_act = resource.phase == Some(Phase::Settled) || is_blocked;
         (is_policy && can_act).then_some((current.id, current.row.definition))
@@ -54,7 +55,8 @@ pub(crate) fn policy(
     let definition = replica.definition(definition)?;
     let mut referred = definition.references.iter().map(|it| &it.resource);
     let group = referred.find(|name| Scale::of(values, name).is_some());
-    // A blocked policy can refer to a value that does not exist at the moment.
+    // Skip the scaling policy if its properties cannot be evaluated. A policy that is blocked by a
+    // failed dependency may reference a value that is currently missing.
     let (Some(group), Ok(evaluated)) = (group, evaluator.evaluate(&definition.body, lookup)) else {
         return Ok(None);
     };
@@ -84,7 +86,8 @@ fn with_heat_names(mut properties: Map<String, Value>) -> Map<String, Value> {
     properties
 }
 
-/// The end of a series of changes to a group's members.
+/// Summarizes a series of changes to a group's members: when the last change happened, and whether
+/// any change failed.
 #[derive(Clone, Copy)]
 pub(crate) struct MemberChange {
     /// The log index of the last change.
@@ -100,15 +103,18 @@ pub(crate) trait Activity {
     /// Whether members of `group` are being created, updated or deleted.
     fn is_changing(&self, group: &str) -> bool;
 
-    /// Returns the time before which all signals are outdated, in milliseconds since 1970.
+    /// Returns a cutoff time, in milliseconds since 1970. Scaling signals that arrived before this
+    /// time are ignored.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError>;
 
-    /// Returns when a cooldown of `cooldown_ms` ends that starts once the latest user update has
-    /// been applied to `group`. Returns 0 if the update of a member failed.
+    /// Returns the end time of the cooldown that follows a user's latest stack update. The cooldown
+    /// starts when the update of `group` finishes, and lasts `cooldown_ms`. Returns 0 if the update
+    /// of a member failed.
     fn update_cooldown_end_ms(&self, group: &str, cooldown_ms: u64) -> Result<u64, SubmitError>;
 
-    /// Returns the last change to a member of the group between log index `index` and the stack's
-    /// next convergence. Events before `revision` are ignored.
+    /// Searches the stack's events for the last change to a member of `group`. The search starts at
+    /// log index `index`, and ends where the stack next converged. Events of revisions before
+    /// `revision` are ignored.
     fn last_change(
         &self,
         group: &str,
@@ -123,7 +129,8 @@ pub(crate) struct Accepted {
     pub(crate) policies: Vec<Text>,
     /// The parameter values with the new sizes.
     pub(crate) scaled: ParameterValues,
-    /// The parameter values with the old sizes, but with the signals recorded as processed.
+    /// The stack's parameter values to store if the resize is rejected. The groups keep their old
+    /// sizes, but the signals are marked as processed.
     pub(crate) processed: ParameterValues,
 }
 
@@ -269,8 +276,8 @@ impl<'a> Gate<'a> {
         if signal.index <= self.changed_at || self.cooldown_from_ms.is_some_and(is_cooling) {
             return Ok(false);
         }
-        // A stack update can also change members. Signals sent before that change ended are
-        // outdated too.
+        // Also ignore the signal if the members were still changing after it arrived, for example
+        // because of a stack update.
         let change = self.activity.last_change(self.group, signal.index, 0)?;
         if let Some(change) = change {
             self.changed_at = change.index;

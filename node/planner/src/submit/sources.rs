@@ -13,18 +13,21 @@ use super::error::SubmitError;
 /// Selects the stack whose outputs are read.
 #[derive(Clone, Copy, Debug)]
 pub enum SourceSelector<'a> {
-    /// A name in the reader's namespace, `NAMESPACE/NAME`, or an id.
+    /// Selects a stack by id, by `NAMESPACE/NAME`, or by a plain name in the namespace of the stack
+    /// being compiled.
     Reference(&'a str),
-    /// The identity of the Terraform state that the stack replaces.
+    /// Selects the stack that has replaced the Terraform state at this backend location.
     Backend(&'a str),
 }
 
 /// Reads the outputs of stacks with the permissions of a submission's caller.
 pub trait OutputReader: Send + Sync {
-    /// Returns `None` if no stack matches, or if the header's `grants` do not allow viewing that
-    /// stack. Blocks.
+    /// Reads the outputs of the stack that `selector` identifies. Returns `None` if no stack
+    /// matches, or if the header's `grants` do not allow viewing that stack. Blocks the calling
+    /// thread.
     ///
     /// # Errors
+    ///
     /// Returns a message if several stacks match, or if the stack cannot be read.
     fn read(
         &self,
@@ -33,20 +36,23 @@ pub trait OutputReader: Send + Sync {
     ) -> Result<Option<SourceStack>, String>;
 }
 
-/// The origin of the other stacks' outputs during the compilation of a template.
+/// Where a compilation gets the values of other stacks' outputs from.
 #[derive(Default)]
 pub(super) enum Sources<'a> {
-    /// The compilation has a caller, so the current outputs are read.
+    /// A user submitted the template, so the current outputs of other stacks are read with that
+    /// user's permissions.
     Current {
         reader: &'a dyn OutputReader,
         header: &'a v1::SubmitHeader,
         /// Each source is read only once, so that all definitions see the same values.
         read: RefCell<BTreeMap<String, Rc<SourceStack>>>,
     },
-    /// The cluster recompiles a stored stack, and reuses the values that its last caller read.
+    /// The cluster is recompiling a stored stack without a user's request, and reuses the output
+    /// values that were recorded at the last submission.
     #[default]
     Recorded,
-    /// A template is validated without a cluster.
+    /// The template is only being validated, without a cluster, so references to other stacks
+    /// cannot be checked.
     Unchecked,
 }
 
@@ -96,11 +102,13 @@ impl<'a> Sources<'a> {
         Ok(Some(source))
     }
 
-    /// Adds the records of the sources to the compiled parameter `values`.
+    /// Stores the outputs that were read from other stacks as hidden parameters in `values`.
     ///
     /// # Errors
-    /// Returns an error if the template declares a parameter with a reserved name. A forged record
-    /// would reveal whether a guess equals the output of any stack.
+    ///
+    /// Returns an error if the template declares a parameter with a name that is reserved for these
+    /// records. Records are compared with the other stack's current outputs, so a forged record
+    /// would let a user test guesses at any stack's outputs.
     pub(super) fn store(
         &self,
         values: &mut ParameterValues,

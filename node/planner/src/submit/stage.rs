@@ -10,10 +10,12 @@ use super::error::TooLarge;
 
 /// Target size limit of one entry, in bytes. A larger resource gets an entry of its own.
 const MAX_ENTRY_BYTES: usize = 1024 * 1024;
-/// Maximum number of items per part, so that applying an entry cannot delay a heartbeat.
+/// Maximum number of items in each log entry of a split change, so that applying an entry cannot
+/// delay a heartbeat.
 ///
-/// A difference with more items than this is split. For that decision, each dependency edge counts
-/// as an item too, except for the edges of removed resources, which are unknown here.
+/// A change with more items is split. In deciding whether to split, each resource and each of its
+/// dependencies counts as an item. The dependencies of removed resources are not known here, and
+/// are not counted.
 const MAX_ITEMS: usize = 500;
 /// Upper bound of an item's fixed overhead (digests, lengths and policy), in bytes.
 const ITEM_OVERHEAD: usize = 160;
@@ -35,7 +37,8 @@ pub(crate) struct Part {
 pub(crate) struct SplitDifference {
     /// Parts to stage first. Empty if the difference fits in one entry.
     pub(crate) parts: Parts,
-    /// The remainder, which goes in the final entry.
+    /// The content of the difference that is not in `parts`. Sent in the final log entry, which
+    /// commits the staged parts.
     pub(crate) rest: Difference,
 }
 
@@ -83,8 +86,8 @@ pub(crate) fn check(difference: &Difference) -> Result<(), TooLarge> {
 /// too slow for an async thread.
 pub(crate) fn is_large(difference: &Difference) -> bool {
     let names = difference.set.len() + difference.remove.len();
-    // Each resource counts as at least one item, so edges need to be counted only for small
-    // differences.
+    // Both resources and dependency edges count as items. Skip counting the edges if the resources
+    // alone exceed the limit.
     names > MAX_ITEMS || {
         let set: usize = difference.set.iter().map(item_count).sum();
         set + difference.remove.len() > MAX_ITEMS

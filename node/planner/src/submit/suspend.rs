@@ -49,14 +49,16 @@ pub(crate) fn next_suspension_step(
     }))
 }
 
-/// Returns the revision that resumes the stack, or the next revision that suspends it.
+/// Returns the change that resumes the stack or, if `suspended` is true, performs the next step of
+/// suspending it. Suspending can take several revisions, whereas resuming takes one.
 pub(crate) fn suspension_difference(
     registry: &Registry,
     replica: &Replica,
     current: &CurrentStack,
     suspended: bool,
 ) -> Result<Difference, SubmitError> {
-    // Engines of earlier releases would take the flag for a change, and run a deployment again.
+    // Suspend software deployments only if the cluster's feature level supports that. An older
+    // engine would treat the suspension flag as an ordinary change and rerun the deployment.
     let has_deployments =
         replica.read(|state| state.feature_level()) >= Feature::LifecycleDeployments.since();
     let mut suspends: HashMap<Digest, bool> = HashMap::new();
@@ -128,8 +130,8 @@ fn pending_deployment(
     })
 }
 
-/// Reduces `set` to the `pending` deployments on which no other pending deployment depends, directly
-/// or transitively.
+/// Keeps in `set` only the software deployments to suspend next. Dependents are suspended first, so
+/// these are the `pending` deployments that have no direct or transitive dependent in `pending`.
 fn retain_last_dependents(
     replica: &Replica,
     stack: StackId,

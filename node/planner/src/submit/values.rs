@@ -45,7 +45,8 @@ pub fn present_instance(
     is_present.then(|| (current.id, type_name.clone()))
 }
 
-/// Returns whether the type's schema declares `attribute` secret. `None` selects the reference id.
+/// Returns whether the type's schema declares `attribute` secret. If `attribute` is `None`, checks
+/// the value of `get_resource` instead.
 pub fn is_secret_by_type(registry: &Registry, type_name: &str, attribute: Option<&str>) -> bool {
     let Some(schema) = registry.schema(type_name) else {
         return false;

@@ -56,7 +56,8 @@ fn with_workers(built_in: &Compiler, types: &WorkerSchemas) -> Compiler {
     let mut registry = Registry::clone(&built_in.registry);
     for schema in declared_schemas(types) {
         if let Err(error) = registry.add(Arc::new(WorkerProvider::schema_only(schema))) {
-            // This can happen if a newer release added a built-in type with the same name.
+            // A worker's type can collide with a built-in type that a newer release has added. The
+            // built-in type takes precedence.
             anneal_telemetry::error!(double = %error, "ignoring a worker type whose name is already registered");
         }
     }

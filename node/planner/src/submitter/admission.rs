@@ -1,4 +1,5 @@
-//! Checks the namespace's policy just before a proposal, and for requests that compile nothing.
+//! Enforces a namespace's policy outside the compiler: immediately before a change is proposed to
+//! the log, and for requests that involve no compilation.
 
 use anneal_statemachine::{command::Difference, id::StackId};
 
@@ -12,14 +13,16 @@ use crate::submit::{
 };
 
 impl Submitter {
-    /// Checks a change. The caller holds the returned turn until the change is committed, so that
-    /// concurrent changes cannot exceed a limit together. See [`Admission::check`] for the version.
+    /// Checks a change against the namespace's policy. The returned `Turn` acts as a lock: the
+    /// caller holds it until the change is committed, so that concurrent changes cannot together
+    /// exceed a limit. See [`Admission::check`] for the returned `StackVersion`.
     pub(super) async fn admit(
         &self,
         context: &ChangeContext,
         difference: Difference,
     ) -> Result<(Difference, Option<StackVersion>, Option<Turn>), SubmitError> {
-        // Such a change records that a scaling signal was rejected.
+        // Skip the policy check for an automatic change that touches no resource. Such a change
+        // only records that a scaling signal was rejected.
         let is_bookkeeping =
             difference.automatic && difference.set.is_empty() && difference.remove.is_empty();
         let admission = self.admission(&context.namespace);
@@ -30,7 +33,8 @@ impl Submitter {
         if admission.policy.limits_size() {
             let lane = Lane::Proposals(context.namespace.clone());
             turn = Some(self.lanes.turn(lane).await.map_err(internal_error)?);
-            // The state machine does not check limits, so the totals must be current.
+            // Wait until this replica has applied all committed changes, so that the namespace's
+            // totals are current. The state machine does not check the limits again.
             self.linearize().await?;
         }
         let name = context.name.clone();
@@ -43,7 +47,7 @@ impl Submitter {
         Ok((difference, base, turn))
     }
 
-    /// Rejects a request for a stack that has forbidden objects.
+    /// Fails if the stack `name` has an object that the namespace's policy forbids.
     pub(super) async fn check_objects(
         &self,
         namespace: &str,

@@ -1,4 +1,5 @@
-//! Commits a change together with the consent and the observations of its plan.
+//! Applies a plan: commits the change, the approvals for its destructive actions, and the drift
+//! that was found during planning.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -15,8 +16,9 @@ use crate::{preview::PlanEffects, submit::SubmitError};
 const MAX_OBSERVATIONS_PER_ENTRY: usize = 256;
 
 impl Submitter {
-    /// Proposes `difference` with the entries that `effects` needs. If `limits_consent` is set, the
-    /// change consents only to the deletions and replacements that its plan lists.
+    /// Commits `difference`, and the additional log entries for the approvals and drift
+    /// observations in `effects`. If `limits_consent` is set, the change authorizes only the
+    /// deletions and replacements that its plan lists.
     pub(super) async fn propose_planned(
         &self,
         context: &ChangeContext,
@@ -40,7 +42,8 @@ impl Submitter {
         let rest = self.commit_rest(outcome.stack, approval, &effects.observed_after, listed);
         match rest.await {
             Ok(index) => outcome.index = outcome.index.max(index),
-            // The change is committed, and an action that lacks an approval is held.
+            // Warn instead of failing, because the change itself is already committed. An action
+            // whose approval was not recorded waits for an operator.
             Err(error) => outcome.warnings.push(v1::Problem {
                 severity: "warning".to_owned(),
                 message: format!(
@@ -54,7 +57,8 @@ impl Submitter {
         Ok(outcome)
     }
 
-    /// Commits the entries that follow the change. Returns the index of the last approval, or 0.
+    /// Commits the plan's approvals and drift observations, after the change itself has been
+    /// committed. Returns the log index of the last approval, or 0 if none was committed.
     async fn commit_rest(
         &self,
         stack: StackId,
@@ -67,8 +71,9 @@ impl Submitter {
             return Ok(index);
         }
         self.commit_observations(observations).await?;
-        // The observations void earlier approvals, and may have engaged a brake on a repair. The
-        // plan has shown this drift, so the `listed` actions are approved again.
+        // Approve the `listed` actions again. Committing the observations has invalidated the
+        // earlier approvals, and may have put a repair on hold. The user already saw this drift in
+        // the plan, so the approval still applies.
         self.replica.read(|state| {
             listed.repair.retain(|id| {
                 state
@@ -106,8 +111,9 @@ impl Submitter {
     }
 }
 
-/// Removes as many instances from `approval` as fit in one log entry. Repairs go first, because a
-/// stack with only held repairs is converged, and would expire the other approvals immediately.
+/// Removes and returns as many approvals as fit in one log entry. Drift repairs go first. Until a
+/// repair is approved, the stack can count as converged, and any other approvals would then expire
+/// immediately.
 fn take_batch(approval: &mut Approval) -> Approval {
     let take = |ids: &mut Vec<InstanceId>, limit: usize| -> Vec<InstanceId> {
         ids.drain(..ids.len().min(limit)).collect()

@@ -34,7 +34,8 @@ impl Submitter {
         if now.has_pending_changes {
             return Ok(());
         }
-        // The policy may have caused the failure, and a policy must not delete objects.
+        // Do not roll back a stack that violates its namespace's policy. The policy itself may have
+        // caused the failure, and setting a policy must never lead to deleting objects.
         let compliance = self.check_not_frozen(stack).await;
         compliance.map_err(|error| error.to_string())?;
         let (failed, to) = (now.revision, now.settled_revision);

@@ -68,7 +68,8 @@ impl Submitter {
         self.commit_configuration(context, received, change).await
     }
 
-    /// Plans a configuration again, and returns the change if the reviewed plan still holds.
+    /// Plans a submitted Terraform configuration again, and checks the result against the plan that
+    /// the user reviewed. If the plans agree, returns the change to commit.
     pub(super) async fn verify_configuration(
         &self,
         received: &Arc<ReceivedSubmission>,
@@ -119,9 +120,10 @@ impl Submitter {
         }
     }
 
-    /// Deletes the stack. A deletion carries no difference, so a revision that removes all resources
-    /// comes first if the plan forgets objects, lifts a protection, has new provider credentials or
-    /// moves the stack to another host.
+    /// Deletes the stack. The delete command cannot carry other changes, so some plans first commit
+    /// a revision that removes all resources. That is necessary if the plan forgets objects (stops
+    /// managing them), lifts a protection, has new provider credentials or moves the stack to
+    /// another host.
     async fn destroy(
         &self,
         context: &ChangeContext,
@@ -146,7 +148,8 @@ impl Submitter {
             base,
             ..context.clone()
         };
-        // The plan has enforced `prevent_destroy` as the configuration now declares the setting.
+        // Do not check the stored `prevent_destroy` settings here. The plan has already checked the
+        // settings of the submitted configuration, which may be newer.
         self.commit_change(&context, Change::Delete { base }).await
     }
 

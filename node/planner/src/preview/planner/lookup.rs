@@ -83,7 +83,8 @@ impl<'a> Planner<'a> {
         Ok(object)
     }
 
-    /// Returns the stored definition of a resource that the difference does not set.
+    /// Returns the definition of `name` in the stack's stored revision. Used for resources that the
+    /// planned change does not redefine.
     pub(in crate::preview) fn desired_definition(
         &self,
         name: &str,

@@ -19,7 +19,7 @@ impl Planner<'_> {
     /// Returns `seeds` and their transitive dependents in the dependency order of the new revision.
     pub(super) fn affected_in_order(&self, seeds: &[Text]) -> Vec<Affected> {
         let Some(stack) = self.stack() else {
-            // All resources of a new stack are seeds, and are already in order.
+            // For a new stack, `seeds` already lists every resource in dependency order.
             let alone = |name: &Text| Affected {
                 name: name.clone(),
                 dependents: Vec::new(),
@@ -39,7 +39,8 @@ impl Planner<'_> {
         let removed: HashSet<&Text> = self.remove.iter().collect();
         topological_order(seeds, |name| {
             let mut dependents = self.replica.dependents(stack, name);
-            // The difference replaces the stored edges of the resources that it sets or removes.
+            // Stored dependencies are outdated for resources that the change redefines or removes.
+            // Drop those dependents, and add the dependents from the new definitions.
             dependents.retain(|it| !self.set.contains_key(it) && !removed.contains(it));
             dependents.extend(declared.get(name).into_iter().flatten().copied().cloned());
             dependents

@@ -11,7 +11,8 @@ use anneal_statemachine::id::{Revision, StackId};
 /// Maximum number of remembered stacks. A full cache is cleared.
 const MAX_STACKS: usize = 100_000;
 
-/// A revision of a stack, under a version of the policy.
+/// Identifies a stack revision together with the version of the namespace policy against which the
+/// revision was checked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct StackVersion {
     pub(super) stack: StackId,
@@ -19,13 +20,15 @@ pub(crate) struct StackVersion {
     pub(super) policy_version: u64,
 }
 
-/// The latest version of each stack that had no forbidden declaration or object. Objects are
-/// created only from declarations, so a version never stops being compliant.
+/// For each stack, the latest version that is known to contain no declaration or object that the
+/// policy forbids. An entry never becomes wrong, because new objects are created only from the
+/// declarations that were checked.
 #[derive(Default)]
 pub(crate) struct CompliantStacks(Mutex<HashMap<StackId, StackVersion>>);
 
 impl CompliantStacks {
-    /// Returns whether `version` is compliant. Calls `scan` unless the version is known to be.
+    /// Returns whether this `version` of a stack satisfies its namespace's allow-lists. Calls
+    /// `scan` to check the resources, unless a positive result is already cached.
     pub(super) fn check(&self, version: StackVersion, scan: impl FnOnce() -> bool) -> bool {
         let is_known = self.lock().get(&version.stack) == Some(&version);
         let is_compliant = is_known || scan();
@@ -35,8 +38,9 @@ impl CompliantStacks {
         is_compliant
     }
 
-    /// Records that a change, which was admitted on the compliant version `base`, has created
-    /// `revision` of `stack`. Has no effect if another change came in between.
+    /// Marks `revision` of `stack` as compliant without a scan. The caller has checked the change
+    /// that created `revision` against the compliant version `base`. Has no effect if another
+    /// change was committed in between.
     pub(crate) fn advance(&self, base: StackVersion, stack: StackId, revision: Revision) {
         if (stack, revision) == (base.stack, Revision(base.revision.0 + 1)) {
             self.insert(StackVersion { revision, ..base });

@@ -8,8 +8,9 @@ use anneal_proto::v1;
 use super::ConstraintCheckers;
 use crate::submit::error::problem_to_proto;
 
-/// Heat's constraints that have no service prefix, or belong to a service of which a provider may
-/// check only some constraints.
+/// Valid Heat constraints that must not be reported as misspelled even if no provider checks them.
+/// Lists the names without a service prefix, and the names of services that a provider may support
+/// only in part.
 const HEAT_CONSTRAINTS: &str = "cron_expression expiration iso_8601 json_string test_constr timezone \
     barbican.container barbican.secret designate.zone keystone.domain keystone.group \
     keystone.project keystone.region keystone.role keystone.service keystone.user \
@@ -19,8 +20,9 @@ const HEAT_CONSTRAINTS: &str = "cron_expression expiration iso_8601 json_string 
     neutron.taas.tap_service nova.host nova.network nova.server octavia.availabilityzone \
     octavia.availabilityzoneprofile octavia.flavor octavia.flavorprofile octavia.l7policy";
 
-/// Returns whether Heat would not know `constraint` either. A constraint of an unknown service is
-/// never misspelled, because a Heat plugin may define it.
+/// Returns whether `constraint`, which no provider checks, is a typo instead of a valid Heat
+/// constraint. A name with an unknown service prefix never counts as a typo, because a Heat plugin
+/// may define it.
 pub(super) fn is_misspelled(checkers: &ConstraintCheckers, constraint: &str) -> bool {
     let is_known_service = constraint.split_once('.').is_none_or(|(service, _)| {
         let mut services = checkers.0.keys().filter_map(|name| name.split_once('.'));

@@ -18,7 +18,8 @@ pub struct ExportedState {
     pub(crate) imports: Vec<v1::Import>,
     /// The `resource_data` of each completed resource, as a JSON object.
     pub(crate) resource_data: BTreeMap<String, Bytes>,
-    /// Group membership, encoded as the parameter values of a previous revision.
+    /// The members of each exported group, in the hidden parameters that store group state. The
+    /// compiler reads these values as if a previous revision had stored them.
     pub(crate) groups: ParameterValues,
     /// The state file whose objects a Terraform configuration imports.
     pub terraform_state: Option<Bytes>,
@@ -43,7 +44,8 @@ impl ExportedState {
         resource: &Value,
     ) {
         let declared = declaration(template, name);
-        // Heat exports a group that never had a member as an empty map.
+        // Treat an empty map as a group without members. Heat exports `{}` for a group that never
+        // had a member.
         let empty = resource.as_object().filter(|it| it.is_empty());
         let Some(members) = resource["resources"].as_object().or(empty) else {
             let mut data = resource["resource_data"]
@@ -55,7 +57,8 @@ impl ExportedState {
             }
             return self.collect_object(path, resource, data);
         };
-        // Only Anneal exports the type of a nested stack, which has its aliases resolved.
+        // Prefer the type in the export to the type in the template, because its aliases are
+        // already resolved. Only Anneal's exports include the type of a nested stack.
         let exported_type = resource["type"]
             .as_str()
             .filter(|it| it.starts_with("OS::"));
@@ -79,11 +82,13 @@ impl ExportedState {
         }));
         let type_name = resource["type"].as_str().unwrap_or_default();
         if is_deployment_group(type_name) {
-            // Earlier releases did not expand a deployment group into members.
+            // The export lists this deployment group without members, as earlier releases did.
+            // Record that the group must remain a single resource.
             let state = json!({ "single": true });
             self.store(format!("{GROUP_STATE_PREFIX}{path}"), state);
         }
-        // Heat also adopts data that has no status.
+        // As in Heat, accept an exported resource that has no `status`. Such a resource counts as
+        // complete if it has an id.
         let is_complete = match resource["status"].as_str() {
             Some(status) => status == "COMPLETE" && resource["action"] != "INIT",
             None => id.is_some(),
@@ -94,9 +99,10 @@ impl ExportedState {
         }
     }
 
-    /// Records the property that determines a group's members, in case the property refers to
-    /// another resource. The members would otherwise be unknown in the first revision, and be
-    /// created later instead of adopted.
+    /// Derives the property that determines a group's members, such as `count`, from the exported
+    /// `members`, and stores it as already resolved. If the property refers to another resource,
+    /// the first revision would otherwise have no members, and they would later be created instead
+    /// of adopted.
     fn resolve_size(
         &mut self,
         path: &str,
@@ -155,8 +161,8 @@ fn declaration<'a>(template: &'a Value, name: &str) -> &'a Value {
     &field(template, "resources", "Resources")[name]
 }
 
-/// Returns the `data` attribute of a wait condition. Heat exports the signals as the metadata of
-/// the condition's handle.
+/// Rebuilds the `data` attribute of an exported wait condition. Heat stores the received signals in
+/// the metadata of the wait condition's handle, which is a separate resource in `siblings`.
 fn signal_data(declared: &Value, siblings: &Map<String, Value>) -> Option<Value> {
     let type_name = field(declared, "type", "Type").as_str()?;
     let properties = field(declared, "properties", "Properties");

@@ -31,7 +31,7 @@ fn decide(claims: &[Reservation], id: u64, wanted: Reservation, free: u64) -> Ad
 
 #[test]
 fn oversized_claim_is_rejected_and_contended_claim_waits() {
-    // The headroom is 175 MiB.
+    // The pool keeps 175 MiB for other work, so 1,125 of the 1,300 free MiB can be granted.
     let empty = share(0, 0, false);
     let alone = |expected| decide(&[empty], 0, share(0, expected, false), 1_300);
     assert_eq!(alone(1_125), Admission::Granted);
@@ -174,7 +174,8 @@ async fn growing_claim_fails_with_a_reason() {
             refused
         })
     });
-    // The headroom is 175 MiB, and a claim reserves an eighth more than it uses.
+    // Allocation must fail before free memory runs out: the pool keeps 175 MiB free for other work,
+    // and a claim reserves an eighth more than it uses.
     let stopped_at = grown
         .await
         .unwrap()

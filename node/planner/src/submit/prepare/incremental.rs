@@ -14,7 +14,8 @@ use crate::submit::{
     reader::{CurrentStack, StackReader},
 };
 
-/// An index, and the settings under which its resources were defined and validated.
+/// A cached index for incremental compilation, with the settings and providers that were in effect
+/// when the index was built.
 pub(crate) struct CachedIndex {
     index: Arc<dyn CompileIndex>,
     settings: Settings,
@@ -22,7 +23,8 @@ pub(crate) struct CachedIndex {
     catalog: Arc<MapCatalog>,
 }
 
-/// The inputs of a definition that the front end does not see.
+/// Settings that affect how compiled resources become definitions. The template compiler does not
+/// see these settings, so they must be compared separately before a cached index is used.
 #[derive(PartialEq)]
 pub(super) struct Settings {
     feature_level: u32,
@@ -45,7 +47,8 @@ impl Settings {
 }
 
 impl Compiler {
-    /// Returns the index that describes `base`, if a compilation with `settings` may use that index.
+    /// Returns the cached compilation index of the revision `base`, provided that the index was
+    /// built with the same `settings` and providers.
     pub(super) fn cached_index(
         &self,
         stored: &dyn StackReader,
@@ -60,7 +63,8 @@ impl Compiler {
         is_usable.then(|| Arc::clone(&cached.index))
     }
 
-    /// Retains `index` in case `difference` is applied to `base`.
+    /// Caches `index` for the stack's next compilation. The index is used only if `difference` is
+    /// actually applied to `base`.
     pub(super) fn offer_index(
         &self,
         header: &v1::SubmitHeader,
@@ -80,8 +84,8 @@ impl Compiler {
     }
 }
 
-/// Returns the difference for a declaration that leaves out unchanged resources. Reads only the
-/// resources that `declared` lists.
+/// Builds the difference after an incremental compilation, in which `declared` omits resources that
+/// are known to be unchanged. Only the listed resources are compared with the stored stack.
 pub(super) fn partial_difference(
     stored: &dyn StackReader,
     current: &CurrentStack,

@@ -36,13 +36,15 @@ use crate::submit::{
 
 /// Templates with fewer resources compile in about a millisecond, and are not indexed.
 const MIN_INDEXED_RESOURCES: usize = 100;
-/// An excerpt has at most this percentage of the resources, which limits the wasted work if the
-/// excerpt fails.
+/// If more than this percentage of the resources must be recompiled, the whole template is compiled
+/// instead. A partial compilation may have to be repeated in full, and this limit bounds the wasted
+/// work.
 const MAX_EXCERPT_PERCENT: usize = 25;
 /// Estimated temporary memory for selecting and indexing a resource, in bytes.
 const SELECTION_BYTES_PER_RESOURCE: usize = 128;
 
-/// A compilation of a template that is being indexed.
+/// The state of a compilation that can skip unchanged resources: the resources selected for
+/// compiling, and the index that is built for the next submission.
 pub(super) struct Resubmission<'a> {
     selection: Selection<'a>,
     index: OnceCell<Option<SourceIndex>>,
@@ -107,7 +109,8 @@ impl Compiler {
     }
 
     fn indexable_layout<'t>(&self, given: &TemplateSource<'t>) -> Option<SourceLayout<'t>> {
-        // Imports are checked against all declared resources.
+        // Compile the whole template if the submission imports objects, because validating imports
+        // requires all declared resources.
         if given.exported.is_some() || !given.header.imports.is_empty() {
             return None;
         }
@@ -117,8 +120,8 @@ impl Compiler {
         (count >= MIN_INDEXED_RESOURCES && self.limits.memory.grants(bytes)).then_some(layout)
     }
 
-    /// Hashes the inputs that can affect any resource. The types and the limits are left out,
-    /// because each compiler has its own indexes.
+    /// Hashes the submitted inputs that can affect any resource. Resource schemas and limits need
+    /// not be hashed, because an index is used only by the `Compiler` that built it.
     fn hash_inputs(
         &self,
         hasher: &RandomState,
@@ -143,8 +146,9 @@ impl Resubmission<'_> {
         &self.selection
     }
 
-    /// Indexes the compiled resources. Returns `self` if they are only an excerpt, whose difference
-    /// must come from [`Self::difference`].
+    /// Builds the index that lets the next submission skip unchanged resources. Returns
+    /// `Some(self)` if this compilation skipped any. `declared` is then incomplete, so the caller
+    /// must use [`Self::difference`] to compare it with the stored stack.
     pub(super) fn record(
         &self,
         declared: &StackDeclaration,
@@ -173,10 +177,12 @@ impl Resubmission<'_> {
             let desired = stored.desired(current.id, &resource.name);
             !desired.is_some_and(|desired| is_unchanged(&desired, resource))
         });
-        // A new cycle passes through a changed resource.
+        // Searching from the changed resources suffices to detect cycles, because any new cycle
+        // must contain a changed resource.
         let roots: Option<Vec<_>> = set.iter().map(|it| self.selection.find(&it.name)).collect();
         let depths = roots.and_then(|roots| index.depths(&roots));
-        // Plan ids depend on the order, which must equal the order of `sort_topologically`.
+        // Sort the resources exactly as `sort_topologically` does in a full compilation, because
+        // the order affects the plan id.
         let mut set = Vec::from_iter(zip(depths.ok_or_else(needs_whole)?, set));
         set.sort_by_cached_key(|(depth, it)| (it.definition.is_none(), *depth, it.name.clone()));
         declared.resources = set.into_iter().map(|(_, resource)| resource).collect();

@@ -17,7 +17,8 @@ use crate::submit::{Claim, fake::FakeStore};
 
 const TYPE: &str = "OS::Heat::Value";
 
-/// A function that HOT does not have, so HOT's evaluator would reject these bodies.
+/// The toy language's `upper` function. HOT has no such function, so evaluation fails if the
+/// planner wrongly uses HOT's evaluator.
 const UPPER: Callee = Callee {
     name: "upper",
     ordered_arguments: &[],

@@ -1,14 +1,16 @@
-//! A family of stacks that differ in every input of a group member or nested template.
+//! Generates the test stacks for incremental compilation. Each input that can affect a group member
+//! or nested template can be varied.
 
 use std::collections::BTreeMap;
 
 use serde_json::{Value, json};
 
-/// Selects a stack. Each named choice is 0 until an edit changes it.
+/// Describes a generated test stack: maps each name in `CHOICES` to the variant that the stack
+/// uses. A missing name means variant 0.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Model(pub(super) BTreeMap<&'static str, usize>);
 
-/// The names of the choices.
+/// Space-separated names of the template inputs that the tests vary.
 pub(super) const CHOICES: &str = "count removed member input batches settings reader base \
     capacity scaled leaf_input leaf_settings inner script default registry output extra anchor \
     outer hidden moved";
@@ -55,7 +57,8 @@ impl Model {
     }
 
     fn group(&self) -> Value {
-        // The gap spreads a few members over two blocks.
+        // Remove members 3 to 61, so that even a small group spans two of the compiler's 64-member
+        // blocks.
         let mut removed: Vec<Value> = (3..62).map(Value::from).collect();
         removed.push(self.pick("removed", json!([3, 1, 63, 64])));
         let batch = self.pick(

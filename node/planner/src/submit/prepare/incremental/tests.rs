@@ -20,7 +20,8 @@ struct Stack {
     store: FakeStore,
     runtime: Runtime,
     is_heat: bool,
-    /// The rows that the last incremental preparation read, which include every compiled resource.
+    /// Number of stored rows that the last incremental preparation read. Each compiled resource
+    /// causes a read, so a low count shows that resources were skipped.
     rows_read: usize,
 }
 
@@ -193,7 +194,8 @@ fn every_single_edit_agrees_with_a_full_compilation() {
         let mut next = model.clone();
         next.0.insert(choice, value);
         if sources.insert((next.root(), next.environment(), next.files())) {
-            // An edit without effect replaces the index, so start from the same index each time.
+            // Resubmit the base model before each edit, so that every edit starts from the same
+            // cached index. Even an edit that changes no resource replaces the index.
             stack.update(&model).unwrap();
             skipping += usize::from(stack.update(&next).is_ok() && stack.rows_read < total);
         }
@@ -238,7 +240,7 @@ fn resize_compiles_and_compares_a_single_block() {
     assert_eq!(stack.apply(|it| update(it, 701)), Some((2, 0)));
     assert!(stack.rows_read < block, "{}", stack.rows_read);
 
-    // Reading the stored source takes a page for each group.
+    // A patch also reads the stored source, which costs a page of rows for each of the two groups.
     let patch = json!({ "parameters": { "count": 702 } }).to_string();
     let patched = stack.apply(|it| it.submit(v1::Verb::Patch, patch, &model));
     assert_eq!(patched, Some((2, 0)));

@@ -8,23 +8,29 @@ use anneal_statemachine::{digest::Digest, id::Text};
 /// resource, and 4 bytes for each dependency.
 #[derive(Debug, Default)]
 pub(crate) struct SourceIndex {
-    /// The random key of all hashes. A hash is compared only with the previous hash of the same
-    /// item and never leaves the process, so a change is missed with a probability of 2^-64.
+    /// The randomly keyed hasher for all hashes in this index. 64 bits suffice: a hash never leaves
+    /// the process and is compared only with the previous hash of the same item, so a change is
+    /// missed with a probability of 2^-64.
     pub(super) hasher: RandomState,
-    /// Hash of the submitted inputs that all resources share.
+    /// Hash of the submitted inputs that can affect any resource. See `hash_inputs`.
     pub(super) inputs: u64,
-    /// Hash of the shared sections as the front end parsed them.
+    /// Hash of the parsed template sections that can affect every resource, such as parameters and
+    /// conditions.
     pub(super) shared: u64,
     /// Digest of the resolved parameters, which include secrets and the selected plugins.
     pub(super) parameters: Digest,
-    /// An upper bound of the size that `Limits::compiled_bytes` restricts.
+    /// Upper bound on the total size of the compiled definitions in bytes, for checking
+    /// `Limits::compiled_bytes`.
     pub(super) compiled_bytes: usize,
-    /// The names, each followed by a line feed, which no name contains.
+    /// All resource names in a single string. Each name ends with `\n`, which cannot occur within a
+    /// name.
     pub(super) names: String,
     pub(super) resources: Vec<IndexedResource>,
-    /// The concatenated dependencies of all resources, as indices into `resources`.
+    /// The dependency lists of all resources, stored back to back. Each item is an index into
+    /// `resources`, and a resource's `edges_end` marks the end of its list.
     pub(super) edges: Vec<u32>,
-    /// The distinct types. `None` represents disabled resources.
+    /// The distinct resource types, indexed by each resource's `type_id`. `None` is the type of
+    /// resources that a condition disables.
     pub(super) types: Vec<Option<Text>>,
 }
 
@@ -72,7 +78,8 @@ impl SourceIndex {
         const UNVISITED: u32 = 0;
         const ON_PATH: u32 = u32::MAX;
         let mut depths = vec![UNVISITED; self.resources.len()];
-        // Each resource is pushed once to enter, and again to leave after its dependencies.
+        // An iterative depth-first search. Each resource is pushed twice: with `false` to visit its
+        // dependencies, and with `true` to compute its depth afterwards.
         let mut pending: Vec<(usize, bool)> = roots.iter().map(|root| (*root, false)).collect();
         while let Some((resource, is_leaving)) = pending.pop() {
             let dependencies = self.dependencies(resource).iter().map(|it| *it as usize);

@@ -1,4 +1,4 @@
-//! Looks up the entries of a template by name.
+//! A compact hash table that finds a template's resources by name.
 
 use std::hash::{BuildHasher, RandomState};
 
@@ -6,8 +6,9 @@ use anneal_definition::excerpt::SourceEntry;
 
 const VACANT: u32 = u32::MAX;
 
-/// A hash table with linear probing. With a million names, a `HashMap` takes three times the memory,
-/// and its cache misses dominate the time of a small change.
+/// Maps resource names to their indices in a template, using linear probing. With a million names,
+/// a standard `HashMap` takes three times the memory, and its cache misses dominate the time to
+/// submit a small change.
 pub(super) struct NameTable {
     hasher: RandomState,
     /// The hash and the index of each entry. At least half of the slots are [`VACANT`].
@@ -18,7 +19,8 @@ pub(super) struct NameTable {
 impl NameTable {
     pub(super) fn new(entries: &[SourceEntry<'_>], indices: impl Iterator<Item = usize>) -> Self {
         let hasher = RandomState::new();
-        // Hashing in a separate pass lets the cache misses of the insertions overlap.
+        // Hash all names before inserting any. The insertion loop is then short enough for the CPU
+        // to overlap its cache misses.
         let hashed = indices.map(|at| (hasher.hash_one(entries[at].name) as u32, at as u32));
         let hashed = Vec::from_iter(hashed);
         let mut table = Self {

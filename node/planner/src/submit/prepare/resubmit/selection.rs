@@ -1,4 +1,5 @@
-//! Selects the resources of a template that must be compiled, and indexes the result.
+//! Decides which resources of a resubmitted template must be compiled again, and builds the index
+//! that the next submission is compared with.
 
 use std::{
     cell::{Cell, OnceCell, RefCell},
@@ -16,28 +17,35 @@ use super::index::{IndexedResource, SourceIndex};
 use super::names::NameTable;
 use crate::submit::difference::StackDeclaration;
 
-/// The entries of a template, matched against the index of the previous template.
+/// Records which resources of a resubmitted template must be compiled, and which can be skipped
+/// because they match the index of the previous template.
 pub(super) struct Selection<'a> {
     pub(super) layout: &'a SourceLayout<'a>,
     previous: &'a SourceIndex,
-    /// The entries to compile, in ascending order.
+    /// The resources to compile, as ascending indices into the layout's entries.
     pub(super) included: Vec<usize>,
-    /// The sorted names of the previous resources that have no entry.
+    /// The sorted names of the resources that the previous template declared and the new template
+    /// does not.
     pub(super) removed: Vec<Text>,
-    /// For each omitted entry, its index in `previous`.
+    /// For each resource of the new template, its index in `previous` if the resource is skipped as
+    /// unchanged, or `None` if the resource is compiled.
     reused: Vec<Option<u32>>,
-    /// For each resource of `previous`, the entry with the same name.
+    /// For each resource in `previous`, the index of the resource with the same name in the new
+    /// template, or `None` if the resource was removed.
     successors: Vec<Option<u32>>,
     included_by_name: OnceCell<NameTable>,
-    /// Built on demand, because many changes need no omitted name.
+    /// A name table of all resources, including those that are skipped. Built on first use, because
+    /// many changes never look up a skipped resource.
     all_by_name: OnceCell<NameTable>,
-    /// Hash of the shared sections. Set once the front end has confirmed the layout.
+    /// Hash of the template sections that can affect every resource, such as parameters and
+    /// conditions. Set once parsing has confirmed the resource boundaries in `layout`.
     shared: Cell<Option<u64>>,
     pinned: RefCell<Vec<Position>>,
 }
 
 impl<'a> Selection<'a> {
-    /// Omits the entries that are unchanged since `previous`. An empty index omits nothing.
+    /// Selects the resources in `layout` to compile, leaving out those that are unchanged since the
+    /// template that `previous` describes. If `previous` is empty, all resources are selected.
     pub(super) fn new(layout: &'a SourceLayout<'a>, previous: &'a SourceIndex) -> Self {
         let entries = &layout.entries;
         let mut this = Self {
@@ -98,8 +106,9 @@ impl<'a> Selection<'a> {
         Some(found.or_else(|| self.all_by_name().get(entries, name))? as usize)
     }
 
-    /// Indexes the whole template, given the compiled entries. Returns `None` if the template cannot
-    /// be indexed, or if compiling an omitted entry might give a new result.
+    /// Builds the index of the whole template from the newly compiled resources in `declared` and
+    /// the previous index of the skipped resources. Returns `None` if the template cannot be
+    /// indexed, or if a skipped resource might now compile differently.
     pub(super) fn index(
         &self,
         declared: &StackDeclaration,
@@ -130,8 +139,9 @@ impl<'a> Selection<'a> {
             column: it.column,
         });
         for position in positions.chain(self.pinned.take()) {
-            // An empty value can have the position of the next key, so pin the entries on both
-            // sides of a boundary.
+            // Pin the resource that contains `position`, so that it is always recompiled. If
+            // `position` is exactly at a resource's key, also pin the preceding resource, because
+            // an empty value can have the position of the next key.
             let entries = &self.layout.entries;
             let start = entries.partition_point(|it| it.position < position);
             let end = entries.partition_point(|it| it.position <= position);
@@ -154,7 +164,8 @@ impl<'a> Selection<'a> {
         for (at, entry) in entries.iter().enumerate() {
             let (hash, type_id) = if let Some(before) = self.reused[at] {
                 for needed in previous.dependencies(before as usize) {
-                    // The dependency must still exist, and have the same type.
+                    // Skipping this resource is valid only if each of its dependencies still exists
+                    // and has the same type. Otherwise, return `None` to force a full compilation.
                     let successor = self.successors[*needed as usize]?;
                     if let Some(compiled) = by_entry[successor as usize]
                         && type_name(compiled) != previous.type_name(*needed as usize)

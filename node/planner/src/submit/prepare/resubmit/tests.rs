@@ -50,7 +50,8 @@ impl Stack {
     /// Prepares `template`, and asserts that a full compilation has the same result.
     fn preview(&self, template: &Template) -> Prepared {
         let submission = template.submission();
-        // Each compiled resource requests memory once, so the requests measure the work.
+        // Count the memory requests to measure how much was compiled. The compiler makes a request
+        // for each resource that it compiles.
         let prepare = |mut compiler: Compiler| {
             let requests = Arc::new(AtomicUsize::new(0));
             let counter = Arc::clone(&requests);
@@ -188,21 +189,25 @@ fn edits_reach_resources_whose_source_is_unchanged() {
         assert_eq!(changed.as_deref(), expected, "{setup:?} {edits:?}");
     };
     in_runtime(|| {
-        // A dependency is disabled, enabled, removed, or closes a cycle.
+        // `r4` depends on `r5`. In turn: disable `r5`, enable it again, remove it, and make it part
+        // of a cycle.
         check(&[], &[(Disable, 5, 0)], Some("r4 r5"));
         check(&[(Disable, 5, 0)], &[(Change, 5, 0)], Some("r5 r4"));
         check(&[], &[(Remove, 5, 0)], None);
         check(&[], &[(DependOn, 5, 2)], None);
-        // Omitted resources determine the order.
+        // `r1` must follow `r5`, although they are connected only through unchanged resources that
+        // are not compiled.
         check(&[], &[(Change, 5, 1), (DependOn, 1, 2)], Some("r5 r1"));
-        // An anchor changes, and a quoted string swallows the resources up to `r8`.
+        // Editing `r6` can change how later text is parsed: `r6` defines a YAML anchor that `r8`
+        // uses, or opens a quoted string that extends to `r8`.
         check(
             &[(Anchor, 6, 1), (Alias, 8, 0)],
             &[(Anchor, 6, 2)],
             Some("r6 r8"),
         );
         check(&[(PlainScalar, 8, 1)], &[(PlainScalar, 6, 0)], Some("r6"));
-        // A file, a parameter, a condition and the environment change.
+        // Change each kind of shared input in turn: a file, a parameter, a condition and the
+        // environment.
         for (input, expected) in [(0, "r20"), (1, "r20"), (2, "r21"), (4, "r21")] {
             check(&[], &[(SharedInput, input, 9)], Some(expected));
         }

@@ -57,7 +57,8 @@ pub(super) enum Edit {
     PlainScalar,
 }
 
-/// Common edits appear more than once.
+/// The edits from which random tests choose. Common edits are listed several times to make them
+/// more likely.
 pub(super) const EDITS: &[Edit] = &[
     Change,
     DependOn,
@@ -107,7 +108,8 @@ pub(super) fn holding(value: Value) -> Value {
 }
 
 impl Template {
-    /// Creates a template in which `r2` to `r5` form a chain, against the order of their names.
+    /// Creates a template in which `r2` depends on `r3`, `r3` on `r4`, and `r4` on `r5`. The
+    /// dependency order is thus the reverse of the name order.
     pub(super) fn new(format: Format) -> Self {
         let resource = |n| match n {
             2..5 => json!({"type": NONE, "depends_on": format!("r{}", n + 1)}),
