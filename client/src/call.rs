@@ -26,8 +26,8 @@ use crate::{
 /// try.
 pub(crate) const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// Maximum number of times the attempt timeout doubles. Later rounds wait longer in case all
-/// members are slow rather than down.
+/// Maximum number of times the attempt timeout doubles. The timeout grows with each round over all
+/// endpoints, in case the members are slow rather than down.
 const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
 
 /// Initial delay between two rounds over all endpoints. Short, because a leader election takes only
@@ -36,14 +36,15 @@ const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
 /// Maximum delay between rounds, so that the client notices promptly when an outage ends.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
-/// Maximum number of leader redirects followed in one round.
+/// Maximum number of redirects to the leader that the client follows during a single pass over its
+/// endpoints.
 const MAX_REDIRECTS_PER_ROUND: u32 = 3;
 
 /// A response with its type erased, so that the retry loop is compiled once instead of once per RPC.
 type AnyResponse = Box<dyn Any + Send>;
 type SendRequest<'a> = dyn Fn(Connection) -> BoxFuture<'a, Result<AnyResponse, Status>> + Sync + 'a;
 
-/// Determines whether a timeout applies to the response.
+/// Specifies whether the client limits its wait for a member's response to a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ResponseTimeout<'a> {
     /// The response is expected immediately, so the attempt timeout applies.
@@ -51,15 +52,16 @@ pub(crate) enum ResponseTimeout<'a> {
     /// The response may take arbitrarily long, so the attempt timeout applies only to a health
     /// check sent before the request.
     Unbounded,
-    /// Like `Unbounded`, but the guard stops the retries if the submission may have crashed a
-    /// member.
+    /// Like `Unbounded`, for requests that submit a template. The `CrashGuard` stops the retries if
+    /// the request may have crashed a member.
     Guarded(&'a CrashGuard),
 }
 
-/// The side effect that a request may have had if its response is lost.
+/// Specifies whether a request may have changed the cluster even though the client received no
+/// response.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum SideEffect<'a> {
-    /// The request is read-only or idempotent.
+    /// The request is read-only or idempotent, so a lost response needs no special handling.
     None,
     /// The mutation with this request id may have been committed.
     Mutation(&'a RequestId),
@@ -101,9 +103,10 @@ impl Caller {
     /// Retries `send` across all endpoints until a member returns a final response or the deadline
     /// passes.
     ///
-    /// An unbounded request is never interrupted: the deadline limits only the search for a member
-    /// that accepts it. Time spent waiting for that member does not count towards the deadline, so
-    /// the client can still fail over if the member dies during a large change.
+    /// Unless `response_timeout` is `Bounded`, the deadline limits only the search for a member
+    /// that accepts the request. The wait for that member's response is never interrupted and does
+    /// not count towards the deadline. The client therefore still has time to fail over if the
+    /// member dies during a large change.
     pub(crate) async fn call<T, F>(
         &self,
         response_timeout: ResponseTimeout<'_>,
@@ -222,8 +225,9 @@ impl Caller {
         response.map_err(|status| classify_status(&status))
     }
 
-    /// Returns the timeout for the next attempt. This is the time left until `deadline`, but is
-    /// capped if there are other endpoints to try.
+    /// Returns the timeout for the next attempt, which never extends past `deadline`. With several
+    /// endpoints, the timeout is also capped to leave time for the others. The cap grows with each
+    /// `round` over all endpoints.
     fn attempt_timeout(&self, round: u32, deadline: Instant) -> Duration {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if self.addresses.len() == 1 {

@@ -1,4 +1,5 @@
-//! Durable waits, and handles to flows that another process may have started.
+//! Support for flows, which are stacks whose resources are the steps of a workflow. Provides steps
+//! that sleep or wait for a signal, and handles to flows that any process has started.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -14,7 +15,8 @@ use crate::{
     watch::{From, Watch, WatchItem},
 };
 
-/// Time for a cancellation to reach the workers. The rollback then waits for any remaining steps.
+/// How long `FlowHandle::cancel` waits for running steps to stop before requesting the rollback.
+/// The rollback then waits for any steps that are still running.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A template resource that sleeps or waits for a signal. A wait occupies no worker, and keeps its
@@ -57,7 +59,8 @@ impl Wait {
         self.with("seconds", timeout.as_secs_f64())
     }
 
-    /// Completes with `default`, a template expression, instead of failing on a timeout.
+    /// Sets a fallback for when no signal arrives before the timeout. The wait then succeeds with
+    /// `default` as its result instead of failing. `default` is a template expression.
     pub fn or(self, default: impl Into<Value>) -> Self {
         self.with("optional", true).with("default", default)
     }
@@ -68,7 +71,9 @@ impl Wait {
         self
     }
 
-    /// Starts after `wait`, an earlier wait for the same signal name, and receives the next signal.
+    /// Chains this wait after the wait resource named `wait`, which must use the same signal name.
+    /// For example, if `wait` receives the first `approved` signal, this wait starts afterwards and
+    /// receives the second.
     pub fn following(self, wait: &str) -> Self {
         self.with("cursor", json!({"get_attr": [wait, "cursor"]}))
     }
@@ -187,8 +192,9 @@ impl FlowHandle {
         }
     }
 
-    /// Stops the flow, and starts to undo the steps of the unfinished run. Returns `false` if the
-    /// run has already completed or been undone.
+    /// Stops the flow (a stack whose resources are workflow steps), and starts a rollback that
+    /// undoes the steps of the current run. Returns `false` if the run has already completed or
+    /// been undone.
     ///
     /// # Errors
     ///
@@ -208,7 +214,8 @@ impl FlowHandle {
         Ok(true)
     }
 
-    /// Pauses the flow and cancels its running steps, which a rollback alone would let finish.
+    /// Pauses the flow and cancels its running steps. This precedes a rollback, because a rollback
+    /// does not interrupt running steps.
     async fn interrupt_steps(&self) -> Result<(), Error> {
         let request = RequestId::fresh();
         let reply = self.client.cancel(&request, &self.stack, false).await?;

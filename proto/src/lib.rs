@@ -6,7 +6,8 @@
 
 pub mod codes;
 
-/// The id of a signal to a scaling policy that has no effect because the stack is suspended.
+/// The id given to a signal that a scaling policy receives while its stack is suspended. A signal
+/// with this id never triggers scaling.
 pub const SUSPENDED_SIGNAL_ID: &str = "ignored-while-suspended";
 
 /// The client API, `anneal.v1`.

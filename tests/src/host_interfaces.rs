@@ -5,24 +5,27 @@
 
 use std::sync::{Condvar, Mutex, PoisonError};
 
-/// The current users of the host's interfaces, which all have the same purpose.
+/// The purpose of each `InterfacesGuard` that currently exists. All entries are equal, because the
+/// two purposes exclude each other.
 static USERS: Mutex<Vec<Purpose>> = Mutex::new(Vec::new());
 static RELEASED: Condvar = Condvar::new();
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// A browser needs the interfaces to stay unchanged.
+    /// Running a browser, which fails requests if the host's network interfaces change.
     Browser,
     /// A test network adds and removes interfaces.
     Network,
 }
 
-/// Excludes users with a different purpose until the guard is dropped.
+/// A guard that keeps browser tests and network partition tests from running at the same time.
+/// Tests of the same kind can run concurrently.
 #[derive(Debug)]
 pub(crate) struct InterfacesGuard(());
 
 impl InterfacesGuard {
-    /// Blocks until no user with a different purpose remains.
+    /// Acquires a guard for `purpose`. A browser blocks until no test network exists, and a test
+    /// network blocks until no browser is running.
     pub(crate) fn acquire(purpose: Purpose) -> Self {
         let users = USERS.lock().unwrap_or_else(PoisonError::into_inner);
         let users = RELEASED.wait_while(users, |users| users.iter().any(|it| *it != purpose));

@@ -25,7 +25,9 @@ pub(super) fn derive_schema<Arguments: DeserializeOwned>() -> Type {
         let _ = Arguments::deserialize(SchemaProbe::Fields(&fields));
         property.kind = kind.get().into();
     }
-    // Serde reports only the first missing field, so add required fields until no field is missing.
+    // Find the required fields by deserializing repeatedly, starting with no fields. Each attempt
+    // fails with the name of only the first missing field. Mark that field as required, and supply
+    // a dummy value for it in the next attempt.
     loop {
         let required = schema.properties.iter().filter(|field| field.required);
         let fields: Vec<_> = required
@@ -48,16 +50,19 @@ pub(super) fn derive_schema<Arguments: DeserializeOwned>() -> Type {
 enum SchemaProbe<'a> {
     /// Records the struct's field names.
     FieldNames(&'a RefCell<Type>),
-    /// Supplies exactly these fields to the struct.
+    /// Deserializes a struct from input that contains only the listed fields. Each field name is
+    /// paired with the `SchemaProbe` that deserializes its value.
     Fields(&'a [(&'a str, SchemaProbe<'a>)]),
-    /// Records the kind of value that a field expects.
+    /// Records which kind of value, such as a string or a map, a field's `Deserialize`
+    /// implementation requests.
     Kind(&'a Cell<Kind>),
-    /// Supplies a placeholder value of the expected kind.
+    /// Supplies a dummy value of whichever type the field requests, so that deserialization
+    /// continues.
     Placeholder,
 }
 
-/// The error that ends a probe. This is usually not a failure: most probes stop deliberately once
-/// they have recorded their result.
+/// The error with which a `SchemaProbe` aborts deserialization. This is usually not a failure: most
+/// probes abort deliberately once they have recorded their part of the schema.
 #[derive(Debug)]
 enum ProbeStop {
     Done,
@@ -91,7 +96,9 @@ impl<'de> IntoDeserializer<'de, ProbeStop> for SchemaProbe<'_> {
 }
 
 impl SchemaProbe<'_> {
-    /// Records the requested `kind`, or produces a value if this probe supplies placeholders.
+    /// Handles serde's request for a value of the given `kind`. `Placeholder` returns the dummy
+    /// `value`. The other variants record any schema information that they need, and abort with
+    /// `ProbeStop::Done`.
     fn record_or_supply<T>(
         self,
         kind: Kind,
@@ -100,7 +107,8 @@ impl SchemaProbe<'_> {
         match self {
             Self::Placeholder => return value(),
             Self::Kind(recorded) => recorded.set(kind),
-            // The arguments are not a struct, so they have no fixed property names.
+            // The arguments type requested a value other than a struct, so the type has no fixed
+            // field names. Accept arbitrary properties if the type is a map or takes any value.
             Self::FieldNames(schema) => {
                 schema.borrow_mut().any_property = matches!(kind, Kind::Any | Kind::Map);
             }
@@ -110,7 +118,8 @@ impl SchemaProbe<'_> {
     }
 }
 
-/// Defines `Deserializer` methods, each from a closure that receives the probe and serde's sink.
+/// Defines `Deserializer` methods. Each body is written as a closure that receives the
+/// `SchemaProbe` and serde's `Visitor`.
 macro_rules! methods {
     ($($method:ident($($name:tt: $type:ty),*) = |$probe:tt, $sink:tt| $body:expr;)*) => {
         $(fn $method<V: Visitor<'de>>(self, $($name: $type,)* $sink: V) -> Result<V::Value, ProbeStop> {
@@ -120,7 +129,8 @@ macro_rules! methods {
     };
 }
 
-/// Defines `Deserializer` methods that record a kind or supply a placeholder value of that kind.
+/// Defines `Deserializer` methods that forward to `record_or_supply`. Each entry gives the method
+/// name, the `Kind` of value that the method requests, and a dummy value of that kind.
 macro_rules! placeholders {
     ($($method:ident: $kind:ident, $sink:ident => $value:expr;)*) => {
         methods! { $($method() = |probe, $sink| probe.record_or_supply(Kind::$kind, || $value);)* }

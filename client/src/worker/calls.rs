@@ -1,6 +1,7 @@
-//! Executes a worker's calls, deduplicating them by idempotency key.
+//! Executes the calls that the cluster sends to a worker, deduplicating them by idempotency key.
 //!
-//! This module uses the stream only to send a step's progress messages.
+//! This module does not manage the gRPC stream to the cluster, and writes only a step's progress
+//! messages to that stream.
 
 use std::{
     collections::{BTreeMap, HashMap, VecDeque},
@@ -27,8 +28,9 @@ use super::{
 
 /// Maximum number of calls whose results are cached for deduplication.
 const MAX_CACHED_CALLS: usize = 10_000;
-/// Lease duration assumed when a call arrives without a valid lease. The message that grants a new
-/// lease may arrive just after the first call.
+/// Lease duration that the worker assumes if a call arrives while the worker has no valid lease.
+/// Calls run only under a lease, but the message that grants a new lease may arrive just after the
+/// first call.
 const PROVISIONAL_LEASE: Duration = Duration::from_secs(2);
 /// Name of the attribute that holds a step's entire result. The result's fields become the other
 /// attributes.
@@ -42,11 +44,13 @@ pub(super) struct CallExecutor {
     cache: Mutex<CallCache>,
 }
 
-/// Recent mutating calls, by idempotency key.
+/// Recent calls that change an object, indexed by idempotency key. A repeated request reuses the
+/// cached call's result instead of running the step again.
 #[derive(Default)]
 struct CallCache {
     by_key: HashMap<String, CachedCall>,
-    /// Keys in insertion order, for eviction.
+    /// The idempotency keys of `by_key`, oldest first. Determines which call is evicted when the
+    /// cache is full.
     keys: VecDeque<String>,
 }
 
@@ -172,16 +176,20 @@ impl CallExecutor {
                 ..failure
             });
         }
-        // If the step has a `read` function, report the effect as unknown, so that the cluster
-        // reads the object to find out.
+        // The failed call may have changed the object. If the step has a `read` function, report
+        // the effect as unknown, so that the cluster reads the object to find out. Without that
+        // function the object cannot be checked, so report that the call had no effect.
         match step.read {
             Some(_) => failure(failed, Effect::Unknown),
             None => failure(failed, Effect::None),
         }
     }
 
-    /// Reads the current state of an object. If the read follows a call whose result the cluster
-    /// never received, and this worker ran that call, `previous` holds it.
+    /// Reads the current state of an object.
+    ///
+    /// The cluster also requests a read if the result of an earlier call never arrived. If this
+    /// worker ran that call, `previous` is the cached call, and its result is returned unless the
+    /// call failed.
     async fn read(
         self: Arc<Self>,
         call: proto::Call,
@@ -189,7 +197,8 @@ impl CallExecutor {
         previous: Option<CachedCall>,
     ) -> Answer {
         if let Some(previous) = previous {
-            // The cluster never received the result of the call, but this worker still has it.
+            // This worker ran the earlier call whose result never reached the cluster. Unless that
+            // call failed, return its cached result instead of reading the object.
             let result = previous.wait().await;
             if !matches!(result, Answer::Failure(_)) {
                 return result;
@@ -229,8 +238,8 @@ impl CallExecutor {
         if call.lost() == Action::Update
             && let Some(property) = arguments.as_object().and_then(|all| all.keys().next())
         {
-            // The outcome of the last update is unknown, so report a difference to make the cluster
-            // repeat it.
+            // This read follows an interrupted update, which may not have taken effect. Report the
+            // first property as drifted, so that the cluster runs the update again.
             found.differences.push(proto::Difference {
                 property: property.clone(),
                 ..proto::Difference::default()

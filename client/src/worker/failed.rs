@@ -26,7 +26,8 @@ impl Failed {
     }
 
     /// Reports that the step has had no effect, and is waiting for an external condition. The step
-    /// is called again after `interval`, without using an attempt or occupying a worker meanwhile.
+    /// is called again after `interval`. Waiting does not count as a failed attempt and does not
+    /// occupy a worker.
     pub fn pending(reason: impl fmt::Display, interval: Duration) -> Self {
         Self {
             is_pending: true,
@@ -56,7 +57,8 @@ impl<E: Error + 'static> From<E> for Failed {
         let mut is_transient = is_io_or_timeout(&error);
         let mut cause = error.source();
         while let Some(error) = cause {
-            // Many errors already include their source in their own message.
+            // Append the cause only if the message does not contain it yet. Many errors already
+            // print their source.
             let cause_message = error.to_string();
             if !message.contains(&cause_message) {
                 message = format!("{message}: {cause_message}");

@@ -40,7 +40,8 @@ async fn client_skips_dead_and_frozen_endpoints_and_remembers_the_healthy_member
         assert_eq!(stack.name, "web");
     })
     .await;
-    // The client now tries the healthy endpoint first.
+    // The client remembers which endpoint responded, so later calls go to that endpoint first and
+    // do not wait for a timeout.
     assert_finishes_within(ATTEMPT_TIMEOUT, async || {
         client.show_stack(&web(), Read::default()).await.unwrap();
     })
@@ -131,7 +132,8 @@ async fn unavailable_is_distinguished_from_unknown_outcome() {
 
     let frozen = FrozenEndpoint::start().await;
     let mut unknown = None;
-    // On a busy machine, the shortest deadline may pass before the request is sent.
+    // Try increasing deadlines, because on a busy machine a short deadline may pass before the
+    // request is sent.
     for deadline in [300, 3_000, 30_000].map(Duration::from_millis) {
         let client = client_with_deadline(&frozen.address, deadline);
         if let Err(Error::OutcomeUnknown { request_id, .. }) = client.pause(&id, &web()).await {

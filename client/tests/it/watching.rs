@@ -72,7 +72,7 @@ async fn watch_resumes_on_another_member_without_gaps_or_duplicates() {
         member_shutdown(),
     ]])
     .await;
-    // The second member starts slightly before the requested cursor.
+    // The second member repeats the event `(10, 0)`, which the client must drop as a duplicate.
     let second = member(vec![vec![event(10, 0), event(10, 1), event(12, 0)]]).await;
     let client = Client::connect(&format!("{},{}", first.address, second.address)).unwrap();
 
@@ -146,7 +146,8 @@ async fn follow_survives_member_loss_and_ignores_earlier_snapshots() {
 
 #[tokio::test]
 async fn follow_returns_last_snapshot_at_deadline() {
-    // On a busy machine, the shortest deadline may pass before the first snapshot arrives.
+    // Try increasing deadlines, because on a busy machine a short deadline may pass before the
+    // first snapshot arrives.
     for deadline in [500, 5_000, 50_000].map(Duration::from_millis) {
         let member = member(vec![vec![snapshot(9, "converging"), WatchStep::Hang]]).await;
         let client = Client::connect(&member.address).unwrap();

@@ -13,7 +13,8 @@ use crate::{
     rules::{Condition, Rule},
 };
 
-/// Maximum length of an issuer's name, which is part of every audit entry.
+/// Maximum length of the name configured for an OIDC issuer. The name appears in every audit log
+/// entry of that issuer's users.
 const MAX_NAME_BYTES: usize = 32;
 const DEFAULT_SCOPES: &[&str] = &["openid", "profile", "email", "offline_access"];
 const DEFAULT_NAME_CLAIMS: &[&str] = &["email", "preferred_username", "name"];
@@ -30,7 +31,8 @@ const ISSUER_KEYS: &[&str] = &[
     "rule",
 ];
 
-/// Validates a role of a rule, and returns the reason if the role is invalid.
+/// A function that validates a role name in the configuration, and returns the reason if the role
+/// is invalid.
 type RoleCheck = fn(&str) -> Result<(), String>;
 
 /// The issuers that a member trusts.
@@ -43,9 +45,10 @@ pub struct Config {
 pub(crate) struct IssuerConfig {
     pub(crate) name: String,
     pub(crate) provider: Provider,
-    /// Never empty. Includes the client id.
+    /// The accepted values of a token's `aud` claim. Never empty. Includes the client id.
     pub(crate) audiences: Vec<String>,
-    /// `None` for an issuer without an interactive login, such as a CI system.
+    /// The OAuth client settings with which users sign in. `None` for an issuer without an
+    /// interactive login, such as a CI system.
     pub(crate) registration: Option<Registration>,
     pub(crate) name_claims: Vec<String>,
     pub(crate) rules: Vec<Rule>,
@@ -119,7 +122,7 @@ fn parse_issuer(
         .transpose()
         .map_err(|reason| section.problem("ca-file", &reason))?;
     let ca_pem = ca_pem.unwrap_or_default();
-    // Members publish this file to clients.
+    // Reject private keys, because members send the contents of the CA file to clients.
     if ca_pem.contains("PRIVATE KEY") {
         return Err(section.problem("ca-file", "the file must not contain a private key"));
     }
@@ -173,7 +176,8 @@ fn parse_registration(
 
 fn parse_rule(table: &Table, check_role: RoleCheck) -> Result<Rule, Problem> {
     let section = Section::new(table, &["claims", "roles"])?;
-    // Anyone can obtain a token for any audience from a public CI service.
+    // Reject a rule without conditions, which would grant its roles to every token with the right
+    // audience (`aud`). Anyone can obtain a token for any audience from a public CI service.
     let claims = table.get("claims").and_then(Item::as_table_like);
     let claims = claims.filter(|claims| !claims.is_empty()).ok_or_else(|| {
         section.problem(
@@ -206,7 +210,7 @@ fn parse_rule(table: &Table, check_role: RoleCheck) -> Result<Rule, Problem> {
     })
 }
 
-/// A table without unknown keys.
+/// A TOML table that has been checked to contain only known keys.
 struct Section<'a>(&'a Table);
 
 impl<'a> Section<'a> {

@@ -1,7 +1,8 @@
 //! The flows of a public OAuth client: authorization code with PKCE (RFC 7636), device
 //! authorization (RFC 8628), refresh and revocation (RFC 7009).
 //!
-//! Tokens arrive directly from the provider, so only the member verifies their signatures.
+//! This module does not verify token signatures, because the tokens come directly from the identity
+//! provider. A cluster member verifies each token that the client presents.
 
 use std::time::Duration;
 
@@ -18,17 +19,20 @@ use crate::{
 
 /// How long a user may take to sign in.
 pub(crate) const LOGIN_TIMEOUT: Duration = Duration::from_secs(10 * 60);
-/// The default polling interval of the device flow, and its increase after `slow_down`.
+/// The default polling interval of the device flow. The interval also grows by this amount when the
+/// provider responds with `slow_down`.
 const POLL_STEP: Duration = Duration::from_secs(5);
 const DEVICE_GRANT: &str = "urn:ietf:params:oauth:grant-type:device_code";
 
-/// The public settings with which a client signs in at an issuer.
+/// The OAuth client settings, such as the issuer URL and the client id, that are needed to sign in
+/// at an identity provider. None of the settings is confidential.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub struct Registration {
     pub name: String,
     pub url: String,
     pub client_id: String,
-    /// Empty unless the provider requires a secret even from native applications.
+    /// The OAuth client secret. Usually empty, but some identity providers require a secret even
+    /// from native applications, which cannot keep it confidential.
     pub public_client_secret: String,
     pub scopes: Vec<String>,
     /// Port of the loopback redirect URI, or 0 for any free port.
@@ -37,7 +41,8 @@ pub struct Registration {
     pub ca_pem: String,
 }
 
-/// An authorization request in progress. Only the party that started the login holds these values.
+/// The state of an OAuth authorization code login, kept until the identity provider redirects back.
+/// Only the party that started the login holds this state.
 #[derive(Serialize, Deserialize)]
 pub struct PendingLogin {
     /// The page at which the user signs in.
@@ -113,7 +118,8 @@ impl LoginClient {
         if redirect["state"] != pending.state {
             return Err(mismatch("state"));
         }
-        // RFC 9207: never send the code of an issuer to another issuer.
+        // Reject a redirect that names a different issuer (RFC 9207). Otherwise, that issuer's
+        // authorization code would be sent to the wrong server.
         if redirect
             .get("iss")
             .is_some_and(|issuer| *issuer != self.registration.url)
@@ -136,7 +142,8 @@ impl LoginClient {
 
     /// Starts the device flow.
     pub async fn begin_device(&self) -> Result<DeviceLogin, Error> {
-        // Providers that enforce PKCE for a client may do so in this flow too. Others ignore PKCE.
+        // Use PKCE in the device flow too, because providers that enforce PKCE for a client may
+        // also require it here. Other providers ignore the parameters.
         let code_verifier = random_secret();
         let form = [
             ("code_challenge_method", "S256"),
@@ -155,7 +162,8 @@ impl LoginClient {
         })
     }
 
-    /// Polls the provider until the user has approved or denied the device.
+    /// Completes the OAuth device flow. Polls the identity provider until the user has approved or
+    /// denied the login.
     pub async fn finish_device(&self, login: &DeviceLogin) -> Result<Tokens, Error> {
         let mut interval = login.interval.map_or(POLL_STEP, |seconds| {
             Duration::from_secs(seconds.max(1).into())

@@ -2,14 +2,15 @@
 
 use serde_json::Value;
 
-/// Grants `roles` to the tokens that satisfy every condition.
+/// An authorization rule. A token receives `roles` if its claims satisfy all `conditions`.
 #[derive(Clone, Debug)]
 pub(crate) struct Rule {
     pub(crate) conditions: Vec<Condition>,
     pub(crate) roles: Vec<String>,
 }
 
-/// Requires that a claim, or an element of a list claim, matches any of the patterns.
+/// A condition on a token: the value of `claim` must match at least one of `patterns`. If the value
+/// is a list, a single matching element is enough.
 #[derive(Clone, Debug)]
 pub(crate) struct Condition {
     pub(crate) claim: String,
@@ -34,7 +35,8 @@ pub(crate) fn roles(rules: &[Rule], claims: &Value) -> Vec<String> {
 
 impl Condition {
     fn holds(&self, claims: &Value) -> bool {
-        // Many providers let users enter any address.
+        // Match an email address only if the provider has verified it, because many providers let
+        // users enter any address.
         let verified = &claims["email_verified"];
         if self.claim == "email" && *verified != true && *verified != "true" {
             return false;

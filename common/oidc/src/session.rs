@@ -1,4 +1,5 @@
-//! Renews the tokens of a browser session, which never leave the member's memory.
+//! Holds and renews the OIDC tokens of a web UI session. The tokens stay in the member's memory,
+//! and are never sent to the browser.
 
 use std::{fmt, sync::Arc, time::Duration};
 
@@ -9,15 +10,16 @@ use tokio::{
 
 use crate::{error::Error, login::LoginClient, token::Tokens};
 
-/// Pause after a renewal that failed because the provider was unavailable.
+/// Delay before retrying a token renewal that failed because the identity provider was unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// A login that is renewed on use.
+/// The OIDC tokens of a signed-in web UI user. `id_token` renews the tokens when they approach
+/// expiry.
 pub struct Session {
     client: LoginClient,
     tokens: watch::Sender<Tokens>,
-    /// Earliest time of the next renewal. Locked during a renewal, because providers end a login
-    /// whose refresh token is used twice.
+    /// Earliest time of the next renewal. The lock is held during a renewal to prevent concurrent
+    /// renewals, because providers invalidate a login if its refresh token is used twice.
     next_attempt: Arc<Mutex<Instant>>,
 }
 
@@ -30,14 +32,18 @@ impl Session {
         })
     }
 
-    /// Returns the newest ID token, and starts a renewal if one is due. Waits for the renewal only
-    /// if the token has expired. After a failed renewal, the result is the expired token.
+    /// Returns the current ID token, and starts renewing the token in the background if a renewal
+    /// is due.
+    ///
+    /// If the token has already expired, waits for the renewal first. If that renewal fails,
+    /// returns the expired token.
     pub async fn id_token(self: &Arc<Self>) -> String {
         if let Ok(mut next_attempt) = Arc::clone(&self.next_attempt).try_lock_owned()
             && *next_attempt <= Instant::now()
             && self.tokens.borrow().needs_renewal()
         {
-            // In a separate task, so that a cancelled request cannot lose a rotated refresh token.
+            // Renew in a separate task. The provider may replace the refresh token, and the new
+            // token would be lost if cancelling this request also cancelled the renewal.
             let session = Arc::clone(self);
             tokio::spawn(async move { session.renew(&mut next_attempt).await });
         }

@@ -15,7 +15,8 @@ pub(crate) fn unverified_claims(token: &str) -> Option<Value> {
     jsonwebtoken::dangerous::insecure_decode_claims(token).ok()
 }
 
-/// Whether `token` is a JWT that names an issuer. Keystone's JWS tokens name no issuer.
+/// Returns whether `token` is a JWT with an issuer (`iss`) claim. The claim distinguishes OIDC
+/// tokens from OpenStack Keystone's JWS tokens, which have no issuer.
 pub fn is_oidc_token(token: &str) -> bool {
     unverified_claims(token).is_some_and(|claims| claims["iss"].is_string())
 }
@@ -61,7 +62,8 @@ impl Tokens {
         })
     }
 
-    /// Whether half of the ID token's lifetime has passed. The other half leaves time for retries.
+    /// Returns `true` once half of the ID token's lifetime has passed. Renewing this early leaves
+    /// time to retry a failed renewal before the token expires.
     pub fn needs_renewal(&self) -> bool {
         now_ms() >= self.received_ms.midpoint(self.expires_ms)
     }

@@ -40,7 +40,8 @@ const EMPTY_CREATE_DURATION: Duration = Duration::from_secs(1);
 
 fn is_recent_empty_create(stack: &v1::Stack, now: SystemTime) -> bool {
     let created = UNIX_EPOCH + Duration::from_millis(stack.created_ms);
-    // The leader's clock may be ahead of this member's clock.
+    // The creation time comes from the leader's clock and may lie in this member's future, so the
+    // comparison below uses the absolute difference.
     let age = now.duration_since(created);
     (&*stack.action, &*stack.action_status) == ("create", "complete")
         && stack.counts.is_some_and(|counts| counts.total == 0)
@@ -55,7 +56,8 @@ pub(crate) fn stack_state(stack: &v1::Stack) -> HeatState {
     if !stack.action.is_empty() {
         return HeatState::new(&stack.action, &stack.action_status);
     }
-    // The last change was made by a release that did not record actions, so infer the action.
+    // Older releases did not record a stack's last action. Infer the action and its status from the
+    // stack's status and revision.
     let action = match (&*stack.status, stack.revision) {
         ("deleting" | "deleted", _) => "DELETE",
         (_, 1) => "CREATE",
@@ -127,8 +129,8 @@ pub(crate) fn resource_state(resource: &v1::Resource) -> HeatState {
         };
         return HeatState::new(last, "complete");
     }
-    // Heat has no state for an action that waits for approval, and its clients poll until an action
-    // ends.
+    // Report an action that awaits approval as failed. Heat has no state for such an action, and
+    // its clients would keep polling an action that is reported as in progress.
     match &*resource.held_action {
         "replace" => return HeatState::new("update", "failed"),
         "delete" => return HeatState::new("delete", "failed"),

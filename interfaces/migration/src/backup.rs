@@ -1,4 +1,5 @@
-//! The files that hold a stack's export while the stack has no owner.
+//! Backup files for a move between Heat and Anneal. A file holds the stack's export during the time
+//! when one system has abandoned the stack and the other has not yet adopted it.
 //!
 //! A file is an ordinary stack export with the additional field `anneal_move`, so `anneal stack
 //! adopt` accepts the file too.
@@ -18,7 +19,7 @@ const STATE_FIELD: &str = "anneal_move";
 const FORMAT_VERSION: u32 = 1;
 const EXTENSION: &str = ".json";
 
-/// The system that adopts the stack.
+/// The direction of a migration, which determines whether Anneal or Heat adopts the stack.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Direction {
@@ -28,7 +29,8 @@ pub(crate) enum Direction {
     BackToAnneal,
 }
 
-/// The progress of a move.
+/// The progress of a stack's migration, saved in the backup file so that an interrupted migration
+/// can be resumed.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct MoveState {
     version: u32,
@@ -37,13 +39,15 @@ pub(crate) struct MoveState {
     pub(crate) namespace: String,
     /// The id of the stack in Heat, once known.
     pub(crate) heat_id: Option<String>,
-    /// The id and revision of the stack that Anneal abandons.
+    /// For a migration to Heat, the id and revision of the original stack in Anneal.
     pub(crate) abandoned: Option<(u64, u64)>,
-    /// The id of the request that adopts the stack in Anneal. Saved before the request is sent.
+    /// Idempotency key of the request that adopts the stack in Anneal. Saved before the request is
+    /// sent, so that a resumed migration can safely repeat the request.
     pub(crate) request_id: Option<String>,
-    /// The id of the stack that the request created.
+    /// The id that Anneal assigned to the migrated stack. `None` until Anneal has confirmed the
+    /// adoption request.
     pub(crate) adopted_id: Option<u64>,
-    /// Additional environments for the adoption in Anneal.
+    /// Contents of the additional environment files to submit when Anneal adopts the stack.
     pub(crate) environments: Vec<String>,
     /// The reason why Heat failed to adopt the stack.
     pub(crate) failure: String,
@@ -73,7 +77,8 @@ pub(crate) struct Backup {
     pub(crate) state: MoveState,
 }
 
-/// A directory of backup files, locked against concurrent moves.
+/// The directory in which stack exports are saved during migrations. The directory is locked, so
+/// that two commands cannot use it at the same time.
 pub(crate) struct Backups {
     path: PathBuf,
     directory: File,
@@ -83,7 +88,8 @@ impl Backups {
     pub(crate) fn open(path: &Path) -> Result<Self, Error> {
         let open = || {
             DirBuilder::new().recursive(true).mode(0o700).create(path)?;
-            // The entries of new directories must survive a crash too.
+            // Sync the parent directories, so that newly created directories survive a crash along
+            // with the backup files inside them.
             for parent in path.canonicalize()?.ancestors().skip(1) {
                 File::open(parent).map_or(Ok(()), |it| it.sync_all()).ok();
             }
@@ -113,7 +119,8 @@ impl Backups {
         }
     }
 
-    /// Returns the names of the stacks with an unfinished move.
+    /// Returns the names of the stacks that have a backup file, which means that their migration
+    /// has not finished.
     pub(crate) fn names(&self) -> Result<Vec<String>, Error> {
         let entries = fs::read_dir(&self.path).and_then(Iterator::collect::<io::Result<Vec<_>>>);
         let entries = entries.map_err(|error| unusable(&self.path, &error))?;
@@ -158,7 +165,8 @@ impl Backups {
         write().map_err(|error| unusable(&path, &error))
     }
 
-    /// Deletes the file. The caller must know that the stack has an owner.
+    /// Deletes a stack's backup file. Call this only if Heat or Anneal is known to manage the
+    /// stack, because the file may otherwise be the only record of its objects.
     pub(crate) fn remove(&self, name: &str) -> Result<(), Error> {
         let path = self.path(name)?;
         let removed = fs::remove_file(&path).and_then(|()| self.directory.sync_all());

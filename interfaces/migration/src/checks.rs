@@ -7,7 +7,9 @@ use crate::export::{entries, is_nested_stack, physical_id, type_name};
 
 /// The type of the helper resources that represent nested stacks in Anneal.
 pub(crate) const NESTED_TYPE: &str = "Anneal::Nested";
-/// Types that an adoption may create, because a create writes nothing and waits for nothing new.
+/// Resource types that may be created again during a migration to Anneal. Any other planned create
+/// blocks the migration. These types are harmless, because creating them writes no external object
+/// and waits for no new signal.
 const RECREATED: [&str; 2] = [
     "OS::Heat::SwiftSignal",
     "OS::Heat::UpdateWaitConditionHandle",
@@ -16,8 +18,8 @@ const RECREATED: [&str; 2] = [
 /// Prefix of the files in which Anneal stores the template of a directly updated nested stack.
 const OVERRIDE_FILE_PREFIX: &str = "nested-update.";
 
-/// Types that Heat cannot adopt, because it derives names from ids that an adoption changes, or has
-/// no code to adopt their members.
+/// Resource types that Heat cannot adopt. For some, Heat derives names from ids that change during
+/// an adoption. For the others, Heat has no code to adopt their members.
 const NOT_ADOPTABLE: [&str; 6] = [
     "AWS::AutoScaling::AutoScalingGroup",
     "OS::Heat::AutoScalingGroup",
@@ -27,7 +29,8 @@ const NOT_ADOPTABLE: [&str; 6] = [
     "OS::Heat::SwiftSignalHandle",
 ];
 
-/// Types that give a URL to a guest or to another service.
+/// Resource types that expose a signal URL, which servers or other services call. The URL changes
+/// when the stack moves.
 const SIGNAL_RECEIVERS: [&str; 4] = [
     "AWS::AutoScaling::ScalingPolicy",
     "AWS::CloudFormation::WaitConditionHandle",
@@ -41,7 +44,8 @@ pub(crate) fn abandon_blockers(export: &Value) -> Vec<String> {
     let text = |field: &str| export[field].as_str().unwrap_or_default();
     let (action, status) = (text("action"), text("status"));
     if status != "COMPLETE" || ["SUSPEND", "DELETE"].contains(&action) {
-        // Such an export omits the objects that an unfinished replacement has left behind.
+        // Migrate only an active stack whose last action completed. Otherwise the export may be
+        // incomplete, because Heat omits the objects left behind by an unfinished replacement.
         blockers.push(format!(
             "the stack is {action}_{status} in Heat; first finish, repair or resume the stack"
         ));
@@ -64,7 +68,9 @@ fn has_delete_hook(registry: &Value) -> bool {
     })
 }
 
-/// Returns the reasons why Anneal would not adopt the previewed stack as it is.
+/// Inspects Anneal's preview of adopting a Heat stack, and returns the reasons not to migrate the
+/// stack. For example, Anneal would create an object, or would update an object without
+/// `accept_changes`.
 pub(crate) fn preview_blockers(
     summary: &v1::PreviewSummary,
     resources: &[v1::PreviewResource],
@@ -132,14 +138,16 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
     blockers.chain(overridden).collect()
 }
 
-/// Returns warnings about guests and services that will keep calling the previous owner.
+/// Returns warnings about server agents and signal URLs that will still point at `previous_owner`,
+/// the system that managed the stack before the move.
 pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<String> {
     let paths = |is_wanted: fn(&Value) -> bool| {
         let wanted = entries(export).into_iter().filter(|(_, it)| is_wanted(it));
         wanted.map(|(path, _)| path).collect::<Vec<_>>().join(", ")
     };
     let agents = paths(|it| {
-        // Only Heat exports the configuration of a server's agent.
+        // Heat's exports show a server's agent as `os-collect-config` metadata, but Anneal's
+        // exports do not. Software deployments need an agent, so count them too.
         let has_agent = it["metadata"]["os-collect-config"].is_object();
         has_agent || (type_name(it).contains("Deployment") && !is_nested_stack(it))
     });
@@ -159,8 +167,8 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
     warnings
 }
 
-/// Returns the ids of the stacks that the export manages through `OS::Heat::Stack`. Heat lists
-/// these stacks as root stacks.
+/// Returns the ids of the stacks that were created by `OS::Heat::Stack` resources in `export`. Heat
+/// lists these stacks as independent root stacks, although the exported stack owns them.
 pub(crate) fn remote_stacks(export: &Value) -> Vec<String> {
     let all = entries(export).into_iter();
     let remote = all.filter(|(_, it)| type_name(it) == "OS::Heat::Stack");

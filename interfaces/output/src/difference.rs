@@ -14,8 +14,8 @@ const CONTEXT_CHARS: usize = 20;
 /// Maximum number of removed lines shown for a multi-line string. The same limit applies to added
 /// lines.
 const MAX_DIFF_LINES: usize = 8;
-/// Maximum number of lines for a full line diff. For longer strings, only the common prefix and
-/// suffix are removed.
+/// Maximum number of lines that are compared one by one, not counting the common leading and
+/// trailing lines. Above this limit, all remaining lines are reported as changed.
 const MAX_COMPARED_LINES: usize = 400;
 /// Maximum depth to which nested maps are compared by key.
 const MAX_DEPTH: usize = 8;
@@ -60,7 +60,7 @@ pub(super) fn of_new_value(change: &v1::PropertyChange) -> Vec<String> {
 
 fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
     match (value.map(), value.text()) {
-        // A null property is not set.
+        // Omit null properties, because null means that the property is not set.
         _ if matches!(value, Side::Value(Value::Null)) => {}
         (Some(map), _) if depth > 0 && !map.is_empty() => {
             for (key, value) in map {
@@ -87,7 +87,8 @@ fn describe(lines: &mut Vec<String>, name: &str, value: &Side, depth: usize) {
 fn planned_side(change: &v1::PropertyChange) -> Side {
     match side(&change.after) {
         known if !change.unknown => known,
-        // Members of earlier releases do not report which parts are unknown.
+        // Replace only the unknown parts of the value. Older members send no `unknown_paths`, in
+        // which case the next arm shows the whole value as unknown.
         Side::Value(mut value) if !change.unknown_paths.is_empty() => {
             for path in &change.unknown_paths {
                 if let Some(part) = value.pointer_mut(path) {
@@ -189,7 +190,9 @@ fn compare(lines: &mut Vec<String>, name: &str, before: &Side, after: &Side, dep
     }
 }
 
-/// Truncates a long value to a window that starts shortly before the first difference.
+/// Truncates a long value so that the changed part stays visible. `same` is the number of leading
+/// characters that the old and new values share, and the excerpt starts shortly before that
+/// position.
 fn shorten(line: &str, same: usize) -> String {
     let characters = line.chars().count();
     if characters <= MAX_VALUE_CHARS {

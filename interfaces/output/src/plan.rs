@@ -13,7 +13,8 @@ const DETAIL_MARGIN: usize = 6;
 /// Maximum number of names in a warning or note. The plan itself lists every resource.
 const MAX_LISTED_NAMES: usize = 20;
 
-/// The effect of a plan on a resource, which combines the action with its uncertainty.
+/// The effect of a plan on a resource. Distinguishes certain actions, such as `Replace`, from
+/// possible actions, such as `MayReplace`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Effect {
     Import,
@@ -62,8 +63,9 @@ impl Effect {
     }
 }
 
-/// Formats a whole plan. Resources that need no attention are only counted. `name_origin` is the
-/// source of the stack name, unless the operator typed the name.
+/// Formats a whole plan. Resources that need no attention are counted but not listed. `name_origin`
+/// describes the file or directory from which the stack name was derived, and is `None` if the
+/// operator typed the name.
 pub fn render(
     stack: &StackName,
     name_origin: Option<&str>,
@@ -91,7 +93,7 @@ pub fn render(
 
 /// Returns `true` if applying the plan would change an object or the stored stack.
 pub fn has_changes(summary: &v1::PreviewSummary) -> bool {
-    // Members of earlier releases report only the counts.
+    // Also check the action counts, because members of earlier releases do not set `has_changes`.
     let actions = summary.create + summary.update + summary.replace + summary.delete;
     summary.has_changes || actions + summary.take_back + summary.import > 0
 }
@@ -158,7 +160,8 @@ fn remarks(resource: &v1::PreviewResource) -> Vec<String> {
     remarks
 }
 
-/// Formats the limits of the plan's knowledge: unknown group members and old observations.
+/// Formats the notes below a plan: the groups whose members are known only after apply, the number
+/// of drifted resources, and when the unchanged objects were last read.
 fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> String {
     let mut notes = Vec::new();
     if !summary.unknown_groups.is_empty() {
@@ -200,7 +203,8 @@ fn destruction_warnings(resources: &[v1::PreviewResource]) -> String {
     destruction_warning("will", &certain) + &destruction_warning("may", &possible)
 }
 
-/// Formats the warning that the stateful objects of the resources `names` will or may be destroyed.
+/// Formats the warning about destroying the stateful objects, such as volumes, of the resources
+/// `names`. `modal_verb` is "will" or "may". Returns an empty string if `names` is empty.
 pub(super) fn destruction_warning(modal_verb: &str, names: &[&str]) -> String {
     if names.is_empty() {
         return String::new();

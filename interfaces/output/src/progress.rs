@@ -281,8 +281,8 @@ impl LineDisplay {
     }
 
     fn event(&mut self, event: &v1::Event) -> Outcome {
-        // The stack's size is unknown until the first snapshot. Earlier events describe the change
-        // itself and are always printed.
+        // `self.total` is zero until the first update of the stack's state arrives. Events before
+        // that update describe the change itself, and are printed even for a large stack.
         let should_print = self.total <= MAX_RESOURCES_FOR_EVENTS || is_notable(event);
         if should_print && !self.status_only {
             print(&self.reasons.line(event))?;
@@ -334,7 +334,7 @@ fn is_notable(event: &v1::Event) -> bool {
     match event.kind.as_str() {
         "failed" | "on_hold" | "halted" | "drifted" | "unknown" | "retrying" => true,
         "approval_required" | "approved" => true,
-        // The provider attached a remark to its result.
+        // A successful action is notable only if the provider attached a message to the result.
         "created" | "updated" => super::classify::has_remark(event),
         _ => false,
     }

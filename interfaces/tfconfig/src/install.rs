@@ -122,7 +122,8 @@ impl Installer {
         Ok(directory)
     }
 
-    /// Notes a call of a local module, because OpenTofu expects those in the manifest too.
+    /// Records a module with a local source for `modules.json`. Local modules need no installation,
+    /// but OpenTofu expects the file to list them.
     pub fn record_local(&mut self, key: &str, source: &str, directory: &Path) {
         let source = match clean_path(&source.replace('\\', "/")) {
             path if path.starts_with("../") => path,
@@ -199,7 +200,8 @@ impl Installer {
         downloaded.inspect_err(|_| self.fetcher.forget(&directory.join(key)))
     }
 
-    /// Refuses to replace the user's own files, which a data directory such as `.` may contain.
+    /// Fails if installing the module `key` would overwrite files that are not an installed module.
+    /// With a setting such as `TF_DATA_DIR=.`, the target directory may hold the user's own files.
     fn check_ownership(&self, key: &str, records: &Manifest) -> Result<(), String> {
         let place = self.modules.join(key);
         let is_downloaded = |record: &Record| ModuleSource::parse(&record.source).is_ok();
@@ -215,7 +217,8 @@ impl Installer {
         ))
     }
 
-    /// Returns whether `source` is a directory below the module that calls `key`.
+    /// Returns whether `source` is an existing directory, relative to the parent module of the
+    /// module `key`.
     fn is_local_directory(&self, key: &str, source: &str) -> bool {
         let caller = key
             .rsplit_once('.')

@@ -11,7 +11,7 @@ use serde_json::{Map, Value as Json, json};
 use crate::generated::Secrets;
 use crate::object::ImportedObject;
 
-/// The imported objects by address, each with its position.
+/// The imported objects by address, each with its index in the list of imported objects.
 pub(crate) type Targets<'a> = BTreeMap<&'a str, (usize, &'a ImportedObject)>;
 
 /// The part of a schema that describes a value.
@@ -58,15 +58,18 @@ impl<'a> Shape<'a> {
 /// Writes the arguments of a resource, a provider or an output.
 pub(crate) struct Writer<'a> {
     targets: &'a Targets<'a>,
-    /// The blocks that may be referenced, or `None` for all blocks. Limiting a resource to its
-    /// recorded dependencies rules out cycles.
+    /// Addresses of the resource blocks that the arguments may reference, or `None` to allow all. A
+    /// resource may reference only the dependencies that the state file records for that resource,
+    /// which prevents dependency cycles in the template.
     allowed: Option<&'a [String]>,
     secrets: &'a mut Secrets,
-    /// Selects further secrets by the name of their argument.
+    /// Returns `true` for the name of an argument that is secret even if nothing marks it
+    /// sensitive.
     pub(crate) is_secret_name: fn(&str) -> bool,
-    /// The positions of the referenced objects.
+    /// Indexes of the imported objects that the arguments written so far reference.
     pub(crate) referenced: BTreeSet<usize>,
-    /// The positions of the objects whose current values were written instead of references.
+    /// Indexes of the imported objects whose current values were copied into the template as
+    /// literals, instead of being referenced.
     pub(crate) copied: BTreeSet<usize>,
 }
 
@@ -86,8 +89,9 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Writes the part `name` of a value with the shape `parent`. Secrets get parameters whose names
-    /// start with `prefix`.
+    /// Converts the attribute or nested block `name` to template syntax. `parent` is the schema of
+    /// the enclosing value. Each secret is replaced by a hidden parameter whose name starts with
+    /// `prefix`.
     pub(crate) fn member(
         &mut self,
         (prefix, name): (&str, &str),
@@ -110,7 +114,8 @@ impl<'a> Writer<'a> {
             },
             Origin::Text(pieces) => return self.text(path, traced, pieces, is_secret),
             Origin::Computed(addresses) => addresses.iter().for_each(|it| self.copy(it)),
-            // The keys and the length of a sensitive collection are secret too.
+            // Do not write a sensitive collection element by element, because its keys and its
+            // length are secret too.
             Origin::Parts(_) if traced.value.marks().sensitive => self.copy_sources(traced),
             Origin::Parts(_) => return self.parts(path, traced, shape, is_secret),
             Origin::Constant => {}
@@ -171,13 +176,15 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns `None` if the template must not refer to the attribute.
+    /// Returns a template reference to the attribute at `steps` of the object at `address`. Returns
+    /// `None` if the template must not refer to that attribute.
     fn reference(&mut self, address: &str, steps: &[Step]) -> Option<Json> {
         let &(at, target) = self.targets.get(address)?;
         let Step::Attribute(attribute) = steps.first()? else {
             return None;
         };
-        // A template masks only the attributes that the provider declares sensitive.
+        // A stack masks only the attributes that the provider declares sensitive. A reference to an
+        // attribute that only the state marks as sensitive would expose the value.
         let is_exposed = target.sensitive.contains(&**attribute) && !target.masks(attribute);
         if is_exposed
             || self
@@ -204,7 +211,8 @@ impl<'a> Writer<'a> {
         let (mut template, mut params) = (String::new(), Map::new());
         for piece in pieces {
             if let Origin::Reference(address, steps) = &piece.origin {
-                // `str_replace` would write a boolean as `True`.
+                // Copy a boolean instead of referencing it, because `str_replace` would write
+                // `True` where Terraform writes `true`.
                 let is_text = piece.value.as_bool().is_none();
                 if let Some(reference) = is_text.then(|| self.reference(address, steps)).flatten() {
                     let placeholder = placeholder(&reference, current, &params);

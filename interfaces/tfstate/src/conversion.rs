@@ -14,11 +14,12 @@ use crate::template::template;
 
 /// The inputs of a conversion besides the state.
 pub struct ConversionOptions {
-    /// Names the directory that may contain the `.tf` files.
+    /// The directory and options with which to load the Terraform configuration. The directory need
+    /// not contain any `.tf` files.
     pub configuration: Invocation,
-    /// Whether an environment file may configure the providers.
+    /// Whether the user passed an environment file that may contain provider configuration.
     pub has_provider_environment: bool,
-    /// Receives problems with Terraform's settings.
+    /// Called with a warning for each problem in the user's Terraform CLI configuration.
     pub warn: fn(&str),
 }
 
@@ -129,8 +130,9 @@ impl Conversion {
     ///
     /// # Errors
     ///
-    /// Returns an error unless `accept_changes` is set. Always rejects the change of an argument that
-    /// could not be evaluated, because a state may hold only the digest of the real value.
+    /// Returns an error if changes remain and `accept_changes` is not set. A change to an argument
+    /// that could not be evaluated is always an error. Such an argument takes its value from the
+    /// state, which may hold only a digest of the real value.
     pub fn check_changes(
         &self,
         previewed: &[v1::PreviewResource],

@@ -20,7 +20,8 @@ pub(crate) fn all(objects: &[ImportedObject], configuration: &Configuration) -> 
     notes
 }
 
-/// Describes a property whose expression a template cannot express.
+/// Returns a note that tells the user that `property` was written as a fixed value and will not
+/// follow changes of `sources`. Used when a Terraform expression has no equivalent in a template.
 pub(crate) fn copied<'a>(
     object: &ImportedObject,
     property: &str,
@@ -33,7 +34,8 @@ pub(crate) fn copied<'a>(
     )
 }
 
-/// Explains why arguments have their values from the state.
+/// Returns notes that explain why arguments take their values from the state instead of the
+/// configuration.
 fn recorded_values(object: &ImportedObject) -> Vec<String> {
     let address = &object.address;
     let mut notes = Vec::from_iter(object.unavailable().map(|(name, reason)| {

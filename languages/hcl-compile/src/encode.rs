@@ -1,4 +1,5 @@
-//! Writes terms as the plain data and calls of a body.
+//! Encodes terms (partly evaluated expressions) for storage in a resource or output body. Known
+//! parts become plain data, and the remaining expressions become calls of the `hcl` function.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -10,13 +11,15 @@ use crate::data::{integer, to_plain};
 use crate::operation::{Obstacle, Operation};
 use crate::term::{Kind, Term};
 
-/// The only function in a body. Its argument is a list of nodes.
+/// The internal `hcl` function, which embeds an HCL expression in a compiled resource or output.
+/// The argument is the expression, encoded as a list of nodes. The compiler emits no other calls.
 pub(crate) const FUNCTION: Callee = Callee {
     name: "hcl",
     ordered_arguments: &[],
 };
 
-/// The start of every body that this crate writes.
+/// The leading bytes of every resource or output that this crate encodes as JSON. The prefix
+/// identifies the encoded expressions as HCL.
 const PREFIX: &[u8] = br#"{"language":"hcl","#;
 
 /// Returns whether a resource or output body needs the [`HclEvaluator`](crate::HclEvaluator).
@@ -24,12 +27,14 @@ pub fn is_hcl_body(body: &[u8]) -> bool {
     body.starts_with(PREFIX)
 }
 
-/// Inserts the language as the first member of an encoded body.
+/// Inserts `"language":"hcl"` as the first field of `body`, which must be an encoded JSON object.
 pub(crate) fn with_language(body: &[u8]) -> Vec<u8> {
     [PREFIX, &body[1..]].concat()
 }
 
-/// Encodes a term as the nodes of a single call, which preserves its type.
+/// Encodes all of `term`, including its constant parts, as a list of expression nodes. The list is
+/// the argument of the internal `hcl` function. Unlike plain JSON data, this encoding preserves the
+/// value's type.
 pub(crate) fn encode_nodes(
     term: &Term,
     references: &mut BTreeSet<Reference>,
@@ -76,13 +81,15 @@ pub(crate) fn encode(term: &Term, references: &mut BTreeSet<Reference>) -> Resul
     Ok(plain.marked(term.estimate().marks().sensitive))
 }
 
-/// The nodes of a call, with operands before their users.
+/// The node list of an expression that is being encoded. Each node comes after its operands.
 struct Table<'a> {
     references: &'a mut BTreeSet<Reference>,
     nodes: Vec<Plain>,
-    /// Avoids visiting a shared term twice. Each term is kept, so that its identity is not reused.
+    /// The node index of each encoded term, by the term's memory address, so that a shared term is
+    /// visited once. Holding the term prevents its address from being reused.
     by_identity: BTreeMap<usize, (usize, Term)>,
-    /// Merges equal terms, so that the encoding does not depend on how the source shares them.
+    /// The index of each node by its encoded bytes. Equal terms share a node, so the encoding is
+    /// the same whether the source repeats an expression or reuses it.
     by_bytes: BTreeMap<Vec<u8>, usize>,
 }
 

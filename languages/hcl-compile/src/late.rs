@@ -19,22 +19,26 @@ use serde_json::{Value as Json, json};
 
 use crate::data::to_plain;
 
-/// The key of a [`LateProvider`], and the name of the stack's parameter for late inputs.
+/// The key under which a provider's hidden configuration stores its [`LateProvider`]. Also the name
+/// of the stack parameter used to evaluate inputs just before a provider call.
 pub const LATE_KEY: &str = "$late";
 
-/// The member of the reserved property that a resource has if the resource has late inputs.
+/// A key in a resource's `$terraform` property. The key is present if the resource has inputs that
+/// are evaluated just before each provider call, such as write-only arguments.
 pub const LATE_MEMBER: &str = "late";
 
-/// The start of the resource name by which a provisioner references an ephemeral value.
+/// Name prefix of the pseudo-resources that represent ephemeral values. An ephemeral value must not
+/// be stored, so a stored provisioner references an attribute of such a pseudo-resource instead.
 pub(crate) const VALUE_PREFIX: &str = "$late/";
 
-/// The attribute that holds such a value.
+/// The attribute of a `$late/` pseudo-resource that holds the ephemeral value.
 pub(crate) const VALUE_ATTRIBUTE: &str = "value";
 
-/// The names, keys and indexes that lead to a part of a body.
+/// The path to a nested value in a block's arguments: a sequence of attribute names, map keys and
+/// list indexes.
 pub type LatePath = Vec<String>;
 
-/// The late parts of a provider configuration.
+/// Lists the parts of a provider configuration that are evaluated just before a provider call.
 #[derive(Debug, Default)]
 pub struct LateProvider {
     /// The address of the provider instance.
@@ -46,7 +50,7 @@ pub struct LateProvider {
 }
 
 impl LateProvider {
-    /// Returns `None` if `text` is not a stored description.
+    /// Parses the JSON string that `to_text` produces. Returns `None` if `text` has another format.
     pub fn parse(text: &str) -> Option<Self> {
         let mut json: Json = serde_json::from_str(text).ok()?;
         Some(Self {
@@ -56,7 +60,9 @@ impl LateProvider {
         })
     }
 
-    /// Returns a single string, because each string of a hidden parameter is masked in messages.
+    /// Serializes the description into a single string. Every string in a hidden parameter is
+    /// masked in messages, so separate strings would cause the provider and argument names to be
+    /// masked.
     pub(crate) fn to_text(&self) -> String {
         let (required, renewable) = (&self.required, &self.renewable);
         json!({ "provider": self.provider, "required": required, "renewable": renewable })
@@ -93,7 +99,8 @@ pub fn to_json(value: &Value) -> Json {
     to_plain(value).to_json()
 }
 
-/// An input of a stored provisioner that stands for an ephemeral value.
+/// A placeholder in a stored provisioner, which receives an ephemeral value when the provisioner
+/// runs.
 pub struct ProvisionerInput {
     /// The path of the input's `value` within the list of provisioners.
     pub path: LatePath,
@@ -128,7 +135,8 @@ impl ProvisionerInput {
         found
     }
 
-    /// Returns the input's `value`, given the ephemeral value.
+    /// Encodes the ephemeral `value` as the JSON that fills this placeholder. If `is_type` is set,
+    /// encodes the value's type instead.
     pub fn encode(&self, value: &Value) -> Json {
         match self.is_type {
             true => json!({ VALUE_ATTRIBUTE: encode_type(value.ty()) }),
@@ -137,8 +145,8 @@ impl ProvisionerInput {
     }
 }
 
-/// Returns the write-only values in the evaluated body `config` that are not null. An unknown block
-/// that may contain such a value counts as a whole.
+/// Returns the non-null write-only values in the evaluated body `config`. If an unknown block may
+/// contain a write-only value, the whole block is returned.
 pub fn write_only_values<'v>(schema: &Block, config: &'v Value) -> Vec<(LatePath, &'v Value)> {
     let mut search = Search::default();
     search.object(&schema.attributes, &schema.blocks, config);

@@ -15,7 +15,7 @@ use crate::module::{Module, Variable};
 /// Maximum number of warnings about undeclared variables. Shared files often set many.
 const MAX_UNDECLARED_WARNINGS: usize = 2;
 
-/// Sets root variables.
+/// A source of values for the root module's variables.
 #[derive(Clone)]
 pub enum InputSource {
     /// The environment variable `TF_VAR_name`.
@@ -32,8 +32,9 @@ pub struct InputValue {
     pub value: Value,
     /// A phrase for messages, such as `TF_VAR_zone`, `-var zone` or `prod.tfvars:3:8`.
     pub origin: String,
-    /// The expression in a variable definitions file. `None` if any root variable is sensitive or
-    /// ephemeral, because an excerpt shows the whole line, which may set several variables.
+    /// The location of the value in a variable definitions file. `None` if any root variable is
+    /// sensitive or ephemeral: a diagnostic quotes the whole source line, which may also set a
+    /// secret.
     pub span: Option<Span>,
     /// Whether the value comes from [`ModuleLoader::secret`](crate::ModuleLoader::secret).
     pub is_from_secret: bool,
@@ -119,7 +120,8 @@ fn assignments<'a>(
 }
 
 fn read_file(file: &Source, diagnostics: &mut Diagnostics) -> Vec<(Name, Assignment<'static>)> {
-    // A pipe such as `<(...)` has no extension, and native syntax cannot start with a brace.
+    // Without a known extension, as for the shell's `<(...)`, detect the format from the content. A
+    // leading `{` means JSON, because native HCL syntax cannot start with a brace.
     let is_json = file.name().ends_with(".json")
         || (!file.name().ends_with(".tfvars") && file.text().trim_start().starts_with('{'));
     let (body, mut errors) = if is_json {
@@ -143,7 +145,8 @@ fn read_file(file: &Source, diagnostics: &mut Diagnostics) -> Vec<(Name, Assignm
         .collect()
 }
 
-/// Moves the location into the text, because a variable definitions file may contain secrets.
+/// Replaces the diagnostic's span with a location in its summary, so that no source line is
+/// printed. A variable definitions file may contain secrets.
 fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
     if let Some(span) = diagnostic.span.take() {
         diagnostic.summary = format!("{span}: {}", diagnostic.summary).into();
@@ -151,7 +154,8 @@ fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
     diagnostic
 }
 
-/// With `has_secrets`, neither the result nor an error points into a variable definitions file.
+/// Parses the value that `assignment` gives `variable`. With `has_secrets`, the result and any
+/// errors have no span in a variable definitions file, so diagnostics cannot quote that file.
 fn parse(
     variable: &Variable,
     assignment: &Assignment<'_>,
@@ -196,7 +200,9 @@ fn parse(
     }
 }
 
-/// Takes the text literally for a primitive or missing type, and as an expression otherwise.
+/// Parses a variable's value that was given as a string, as with `-var`. If the variable has a
+/// primitive type or no declared type, `text` is taken literally. Otherwise, `text` is evaluated as
+/// a constant HCL expression.
 fn parse_text(variable: &Variable, origin: &str, text: &str) -> Result<Value, Diagnostics> {
     let constraint = variable.constraint.as_ref();
     if constraint.is_none_or(|constraint| constraint.ty().is_primitive()) {

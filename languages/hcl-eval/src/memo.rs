@@ -18,18 +18,22 @@ const MAX_COMPARED_SIZE: usize = 8;
 pub struct Memo(Mutex<BTreeMap<usize, Arc<Entry>>>);
 
 pub(crate) struct Entry {
-    /// Keeps the syntax tree alive, because the key is an address within the tree.
+    /// Keeps the cached expression's syntax tree alive. The cache key is the memory address of a
+    /// node in that tree, and must not be reused by another allocation.
     pub(crate) _owner: Expr,
-    /// The free references, or `None` if the subexpression may call an impure function.
+    /// The subexpression's references to names that are defined outside of the subexpression.
+    /// `None` if the subexpression may call an impure function, in which case the result cannot be
+    /// reused.
     pub(crate) references: Option<Arc<[Traversal]>>,
-    /// The value of each reference at the time of `result`.
+    /// The value that each entry of `references` had when `result` was computed.
     pub(crate) inputs: Vec<Value>,
     pub(crate) result: Value,
 }
 
 impl Entry {
-    /// Compares by identity, which takes constant time. Scopes build strings such as `path.module`
-    /// on demand, so short strings are compared by content.
+    /// Returns whether `inputs` match the stored inputs. Values are compared by identity, which
+    /// takes constant time. Short strings are compared by content, because a scope builds strings
+    /// such as `path.module` again for each lookup.
     pub(crate) fn has_inputs(&self, inputs: &[Value]) -> bool {
         self.inputs.iter().zip(inputs).all(|(old, new)| {
             let is_shared = std::ptr::eq(old.data(), new.data()) && old.marks() == new.marks();

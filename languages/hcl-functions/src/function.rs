@@ -15,8 +15,9 @@ type TypeRule = Box<dyn Fn(&[Value]) -> Result<Type> + Send + Sync>;
 
 /// A parameter of a [`Function`].
 ///
-/// By default, the body only sees an argument that is converted to `ty`, not null, not unknown as a
-/// whole, and free of marks. Parts of the argument may still be null or unknown.
+/// By default, the function's body receives the argument converted to `ty` and without marks. The
+/// body is not called if the argument itself is null or unknown, but the argument's elements may
+/// still be null or unknown.
 #[derive(Clone, Debug)]
 pub struct Param {
     /// The name in error messages.
@@ -57,30 +58,32 @@ impl Param {
         Self::new(name, Type::Dynamic)
     }
 
-    /// Passes a null to the body instead of failing.
+    /// Lets the function's implementation receive null for this parameter. By default, a null
+    /// argument is an error.
     #[must_use]
     pub fn allow_null(mut self) -> Self {
         self.allow_null = true;
         self
     }
 
-    /// Passes an unknown value to the body instead of returning an unknown result.
+    /// Calls the function's implementation even if this argument is unknown. By default, the
+    /// implementation is skipped and the result is unknown.
     #[must_use]
     pub fn allow_unknown(mut self) -> Self {
         self.allow_unknown = true;
         self
     }
 
-    /// Accepts a value of type [`Type::Dynamic`] (an untyped unknown or null) instead of returning
-    /// an unknown result of unknown type.
+    /// Accepts an unknown or null of type [`Type::Dynamic`]. By default, such an argument makes the
+    /// call return an unknown value of unknown type.
     #[must_use]
     pub fn allow_dynamic(mut self) -> Self {
         self.allow_dynamic = true;
         self
     }
 
-    /// Passes marks to the body, which must then propagate them, instead of moving them to the
-    /// result.
+    /// Passes the argument to the body with its marks, which the body must then propagate. By
+    /// default, marks are removed from the argument and added to the result.
     #[must_use]
     pub fn allow_marked(mut self) -> Self {
         self.allow_marked = true;
@@ -144,7 +147,8 @@ impl Function {
         self
     }
 
-    /// Stops refining unknown results as not null.
+    /// Declares that the function may return null. By default, an unknown result is recorded as
+    /// non-null.
     #[must_use]
     pub fn nullable(mut self) -> Self {
         self.nullable = true;
@@ -278,7 +282,8 @@ impl Function {
     }
 }
 
-/// Converts an argument, and moves its marks to `marks` unless the body handles them.
+/// Converts `arg` to the parameter's type. Unless the parameter accepts marked values, also strips
+/// marks such as sensitivity and adds them to `marks`, to be applied to the function's result.
 fn prepare(arg: &Value, param: &Param, marks: &mut Marks) -> Result<Value> {
     let mut arg = match param.ty.is_dynamic() || *arg.ty() == param.ty {
         true => arg.clone(),

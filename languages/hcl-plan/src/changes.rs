@@ -42,18 +42,21 @@ pub struct Plan {
     /// The blocks that can be planned only after this plan is applied. They have no changes and no
     /// instance keys, and the root outputs that depend on them are missing from `outputs`.
     pub deferred: BTreeMap<ConfigResource, DeferralReason>,
-    /// The evaluated body of each planned instance of any mode, before `ignore_changes`.
+    /// The evaluated arguments and nested blocks of each planned `resource`, `data` and `ephemeral`
+    /// instance, before `ignore_changes` is applied.
     pub configs: BTreeMap<InstanceAddress, Value>,
     /// The evaluated configuration of each provider instance that is not deferred.
     pub provider_configs: BTreeMap<ProviderInstance, Value>,
-    /// The arguments of each provider block whose values come from a plugin's data source.
+    /// For each `provider` block, the names of the arguments whose values come from a data source.
+    /// Data sources of the built-in provider do not count.
     pub provider_data_arguments: BTreeMap<ProviderConfigAddress, BTreeSet<Name>>,
     /// The blocks that have `create_before_destroy`, or inherit the setting from a dependent.
     pub create_before_destroy: BTreeSet<ConfigResource>,
     /// Replaced objects whose deletion is still pending. The caller adds them for display.
     pub deposed: Vec<DeposedObject>,
     pub coverage: Coverage,
-    /// Empty unless [`Options::omitted`](crate::Options::omitted) is set.
+    /// The part of each module that an incremental plan can skip. Empty unless
+    /// [`Options::omitted`](crate::Options::omitted) is set.
     pub interiors: BTreeMap<ModulePath, Interior>,
 }
 
@@ -61,27 +64,30 @@ pub struct Plan {
 #[derive(Clone, Debug)]
 pub struct DeposedObject {
     pub address: InstanceAddress,
-    /// Distinguishes the objects of an address.
+    /// Distinguishes multiple deposed objects at the same address.
     pub key: String,
 }
 
 impl Plan {
-    /// Returns whether the plan decides about any instance of a block, which may be undeclared. A
-    /// deferred or untargeted block is not covered.
+    /// Returns whether any instance of `block` is within the scope of the plan, meaning that the
+    /// block is neither deferred nor excluded by `-target`. The configuration need not declare the
+    /// block.
     pub fn covers(&self, block: &ConfigResource) -> bool {
         !self.deferred.contains_key(block) && self.coverage.includes(block)
     }
 
-    /// Like [`Self::covers`], for a declared or stored instance. Targets may select only some
-    /// instances of a block, and an object does not move to a deferred block.
+    /// Like [`Self::covers`], but for a single instance in the configuration or the state. An
+    /// instance is also excluded if the targets select only other instances of its block, or if the
+    /// instance would move to a deferred block.
     pub fn covers_instance(&self, address: &InstanceAddress) -> bool {
         !self.deferred.contains_key(&address.config_resource())
             && self.coverage.includes_instance(address)
     }
 
-    /// Defers a block and its transitive dependents, and removes their changes. Deletions of the
-    /// removed blocks that their stored objects depend on are deferred too. The caller is
-    /// responsible for `outputs`.
+    /// Defers a block and its transitive dependents, and removes their changes from the plan.
+    ///
+    /// If their stored objects depend on a block that was removed from the configuration, that
+    /// block's deletion is deferred too. The caller must update `outputs`.
     pub fn defer(&mut self, block: ConfigResource, reason: DeferralReason) {
         let mut pending = vec![(block, reason)];
         while let Some((block, reason)) = pending.pop() {
@@ -128,9 +134,11 @@ pub struct ResourceChange {
     pub schema: Arc<Schema>,
     pub action: Action,
     pub reason: Option<ActionReason>,
-    /// Null for a creation or a deferred read.
+    /// The object's attributes before the change. Null if the object will be created, or is a data
+    /// source that will be read during the apply.
     pub before: Value,
-    /// Null for a deletion. May contain unknown values.
+    /// The object's planned attributes after the change, which may contain unknown values. Null if
+    /// the object will be deleted.
     pub after: Value,
     /// The changed attributes that force a replacement.
     pub replace_paths: Vec<Path>,
@@ -223,7 +231,8 @@ impl ActionReason {
 #[derive(Clone, Debug)]
 pub struct OutputChange {
     pub action: Action,
-    /// Marked as a whole if the output was sensitive.
+    /// The output's value before the change. If the output was sensitive, the whole value is marked
+    /// sensitive.
     pub before: Value,
     /// Marked as a whole if the output is sensitive.
     pub after: Value,

@@ -10,17 +10,22 @@ use crate::state::StateObject;
 /// The reason why a block cannot be planned yet.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum DeferralReason {
-    /// Holds the name of the block's unknown argument: `count`, `for_each` or `enabled`.
+    /// The block's instances cannot be determined, because its `count`, `for_each` or `enabled` is
+    /// not known yet. Holds the name of that argument.
     UnknownInstances(&'static str),
-    /// Holds the address of the module whose instances are unknown.
+    /// The block is in a module whose `count`, `for_each` or `enabled` is not known yet. Holds the
+    /// address of that module.
     UnknownModule(String),
-    /// Holds the address of the provider configuration that has unknown values.
+    /// The block's provider configuration has values that are not known yet. Holds the address of
+    /// that configuration.
     UnknownProvider(String),
-    /// An argument is unknown, and cannot be evaluated during the apply.
+    /// An argument is not known yet, and its expression cannot be left for the apply. An example is
+    /// a call of `file` with an unknown path.
     UnknownValue,
     /// The block depends on this deferred block.
     Dependency(ConfigResource),
-    /// The block is removed, but an object of this deferred block still depends on its objects.
+    /// The block was removed from the configuration, but its objects cannot be deleted yet. An
+    /// object of the given deferred block still depends on them.
     Dependent(ConfigResource),
 }
 
@@ -39,13 +44,16 @@ impl fmt::Display for DeferralReason {
     }
 }
 
-/// The instances that the targets of a plan select. The default selects all instances.
+/// Describes which resource instances a plan includes when `-target` is used. The default includes
+/// all instances.
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
     pub(crate) targets: Vec<Target>,
-    /// The blocks that are planned as a whole because of their relation to a target.
+    /// The blocks that are planned in full although they are not targeted: the dependencies of a
+    /// target or, in a destroy plan, its dependents.
     pub(crate) related: BTreeSet<ConfigResource>,
-    /// The stored addresses of the objects whose move is deferred.
+    /// The old addresses of objects that would move to a deferred block. These objects stay at
+    /// their old addresses, and are left out of this plan.
     pub(crate) unmoved: BTreeSet<InstanceAddress>,
 }
 
@@ -65,8 +73,8 @@ impl Coverage {
     }
 }
 
-/// Defers the deletion of the removed blocks on which the `objects` of deferred blocks depend,
-/// because an object must outlive its dependents.
+/// Defers the deletion of a removed block if an object of a deferred block still depends on that
+/// block. An object must not be deleted before its dependents.
 pub(crate) fn keep_dependencies<'a>(
     deferred: &mut BTreeMap<ConfigResource, DeferralReason>,
     objects: impl Iterator<Item = (&'a InstanceAddress, &'a StateObject)>,

@@ -20,9 +20,11 @@ type Declaration = (ModulePath, Option<ResourceAddress>);
 /// The `moved` and `removed` blocks of all modules, with the module that contains each block.
 pub(crate) struct Refactorings<'a> {
     config: &'a Config,
-    /// Blocks of inner modules come first.
+    /// Each `moved` block with the path of its module. The blocks of child modules come before
+    /// those of their parents.
     moved: Vec<(&'a ModulePath, &'a Moved)>,
-    /// The endpoints of `moved` blocks, for which no move is implied.
+    /// The blocks that appear as `from` or `to` in a `moved` block. They get no implicit move when
+    /// `count` is added or removed.
     mentioned: BTreeSet<Declaration>,
     removed: BTreeMap<Declaration, &'a Removed>,
 }
@@ -34,7 +36,8 @@ pub(crate) struct MovedObject {
 }
 
 impl<'a> Refactorings<'a> {
-    /// Collects the blocks, and reports those that contradict each other or the configuration.
+    /// Collects the `moved` and `removed` blocks of all modules. Reports blocks that conflict with
+    /// each other or with the rest of the configuration.
     pub(crate) fn new(config: &'a Config, report: &Report) -> Self {
         let mut all = Self {
             config,
@@ -89,7 +92,7 @@ impl<'a> Refactorings<'a> {
         let managed = (state.resources.iter())
             .filter(|(address, _)| address.resource.mode == ResourceMode::Managed);
         let mut routes: Vec<_> = managed.map(|it| (self.destination(it.0), it)).collect();
-        // The object that is nearest to a contested address receives the address.
+        // If several objects end up at the same address, the object with the fewest moves wins.
         routes.sort_by_key(|((_, hops), _)| *hops);
         let mut objects = BTreeMap::new();
         for ((destination, _), (address, object)) in routes {
@@ -188,7 +191,8 @@ fn declaration(base: &ModulePath, target: &Target) -> Declaration {
     (module.path(), target.resource().cloned())
 }
 
-/// Returns the key of the last part of an endpoint.
+/// Returns the instance key at the end of the `from` or `to` address of a `moved` block, such as
+/// `0` in `aws_vpc.a[0]`.
 fn last_key(target: &Target) -> &InstanceKey {
     match target {
         Target::Module(module) => module
@@ -200,7 +204,8 @@ fn last_key(target: &Target) -> &InstanceKey {
     }
 }
 
-/// Returns whether a block moves all instances and keeps their keys.
+/// Returns whether neither address of a `moved` block ends in an instance key. Such a block moves
+/// all instances, and each instance keeps its key.
 fn moves_all_instances(moved: &Moved) -> bool {
     last_key(&moved.from).is_none() && last_key(&moved.to).is_none()
 }
@@ -252,7 +257,8 @@ fn source_exists(moved: &Moved, base: &ModuleInstance, plan: &Plan) -> bool {
     keys.is_some_and(|keys| moves_all_instances(moved) || keys.binary_search(key).is_ok())
 }
 
-/// Checks that the `moved` blocks of a module form chains without forks or cycles.
+/// Checks the `moved` blocks of a module. Reports an address that moves to two destinations, two
+/// addresses that move to the same destination, and cycles.
 fn check_moves(blocks: &[Moved]) -> Vec<Diagnostic> {
     let mut errors = Vec::new();
     let mut successors = BTreeMap::new();

@@ -12,7 +12,8 @@ use anneal_hcl_value::schema::Schema;
 use crate::interior::Omitted;
 use crate::providers::{ProviderInstance, Providers};
 
-/// A configuration and the effects that its evaluation may use.
+/// A Terraform configuration and the environment needed to evaluate it: providers, file access, the
+/// workspace and the working directory.
 #[derive(Clone, Copy)]
 pub struct Context<'a> {
     pub config: &'a Config,
@@ -40,18 +41,21 @@ pub struct Options {
     /// Defers the blocks whose instances or providers are unknown until other changes are applied.
     /// See [`Plan::deferred`](crate::Plan::deferred).
     pub allow_deferral: bool,
-    /// Identifies the instances that are planned as unchanged without any provider call, and the
-    /// objects whose deletion is planned without a refresh.
+    /// Lets the plan skip provider calls for objects whose stored state is known to be up to date.
+    /// Such an object needs no call at all if its configuration is unchanged, and no refresh before
+    /// its deletion is planned.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
-    /// If set, the plan omits these interiors, and fills in
-    /// [`Plan::interiors`](crate::Plan::interiors). Not valid with `targets`, `replace` or `destroy`.
+    /// Enables incremental planning. The plan skips these parts of module instances, and fills in
+    /// [`Plan::interiors`](crate::Plan::interiors). Not valid with `targets`, `replace` or
+    /// `destroy`.
     pub omitted: Option<Omitted>,
 }
 
 /// The configurations with which the stored objects were last applied.
 pub trait AppliedConfigs: Send + Sync {
-    /// Returns whether the object at `address` in the prior state is known to match that state, and
-    /// was applied with this provider configuration and the current provider version.
+    /// Returns whether the object at `address` is current: the real object is known to match the
+    /// prior state, and was applied with this provider configuration and the current provider
+    /// version.
     fn is_current(
         &self,
         address: &InstanceAddress,
@@ -59,9 +63,11 @@ pub trait AppliedConfigs: Send + Sync {
         provider_config: &Value,
     ) -> bool;
 
-    /// Returns whether a [current](Self::is_current) object was applied with this configuration.
+    /// Returns whether the instance's configuration is the same as at its last apply. Applies only
+    /// to objects whose stored state is [up to date](Self::is_current).
     ///
-    /// The planner itself accounts for taints, forced replacements and changes of sensitivity.
+    /// Implementations need not check for taints, forced replacements or changes of sensitivity.
+    /// The planner handles those.
     fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool;
 }
 
@@ -77,6 +83,7 @@ pub struct ConfiguredInstance<'a> {
     /// The address in the prior state.
     pub address: &'a InstanceAddress,
     pub schema: &'a Schema,
-    /// The wholly known body with its marks, before `ignore_changes`.
+    /// The instance's evaluated arguments and nested blocks, before `ignore_changes` is applied.
+    /// Contains no unknown values, and keeps marks such as sensitivity.
     pub config: &'a Value,
 }

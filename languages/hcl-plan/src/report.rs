@@ -11,9 +11,11 @@ use anneal_hcl_value::{Error, Value};
 const MAX_DIAGNOSTICS: usize = 100;
 /// Maximum number of instances for which the same error is reported.
 const MAX_REPEATS: usize = 5;
-/// Shorter secrets are not masked in messages, because they would match ordinary words.
+/// Minimum length of a secret to mask in provider messages. Masking a shorter string would also
+/// hide parts of ordinary words.
 const MIN_MASKED_BYTES: usize = 3;
-/// Stands for a secret during masking. Too short to match another secret.
+/// Temporary placeholder for a masked secret. The placeholder is shorter than any masked secret, so
+/// masking further secrets cannot alter it.
 const MASK: &str = "\0";
 
 /// The severity, the source location and the summary of a diagnostic.
@@ -23,7 +25,8 @@ type Identity = (Severity, Option<(String, usize)>, String);
 #[derive(Default)]
 pub(crate) struct Report {
     diagnostics: RefCell<Diagnostics>,
-    /// The positions in `diagnostics` of the entries with each identity.
+    /// Groups the indexes into `diagnostics` by `Identity`, to detect repeats of the same error or
+    /// warning.
     positions: RefCell<BTreeMap<Identity, Vec<usize>>>,
     errors: Cell<usize>,
     listed_errors: Cell<usize>,
@@ -52,7 +55,8 @@ impl Report {
                 diagnostic.summary.to_string(),
             ))
             .or_default();
-        // An error without an address applies to every instance.
+        // Skip the diagnostic if it was already reported, either identically or without an address.
+        // A diagnostic without an address already covers every instance.
         let covers = |position: &usize| {
             let earlier = &diagnostics[*position];
             earlier.address.is_none() && earlier.detail == diagnostic.detail
@@ -111,7 +115,7 @@ pub(crate) fn mask(mut message: String, value: &Value) -> String {
             pending.extend(part.children().map(|child| (child, is_marked)));
         }
     }
-    // A secret may contain a shorter secret.
+    // Mask the longest secrets first, because a secret may contain a shorter secret.
     secrets.sort_by_key(|secret| (Reverse(secret.len()), *secret));
     secrets.dedup();
     for secret in secrets {

@@ -1,4 +1,4 @@
-//! The entry points.
+//! The crate's entry points, such as `validate`, `plan` and `evaluate_late`.
 
 use std::sync::Arc;
 
@@ -21,7 +21,8 @@ use crate::scope::{InstanceScope, Site, Values};
 use crate::state::State;
 use crate::walk::{Mode, Walk};
 
-/// Checks a configuration for any values of its variables, without configuring a provider.
+/// Validates a configuration with all input variables treated as unknown. No provider is
+/// configured.
 pub fn validate(context: Context<'_>) -> Diagnostics {
     let report = Report::default();
     Refactorings::new(context.config, &report);
@@ -42,7 +43,7 @@ fn validate_graph(
 
 /// Validates a configuration, then plans its changes. The plan is `None` if there are errors.
 ///
-/// The work is charged to the current budget, which is credited for each instance.
+/// The work is charged to the thread's evaluation budget, whose allowance grows with each instance.
 pub fn plan(context: Context<'_>, options: &Options, prior: &State) -> (Option<Plan>, Diagnostics) {
     let report = Report::default();
     let plan = try_plan(context, options, prior, &report);

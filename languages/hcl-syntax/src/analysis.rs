@@ -18,7 +18,9 @@ pub struct Reference<'a> {
 }
 
 impl Expr {
-    /// Returns the free traversals in source order, including those in untaken branches.
+    /// Returns the expression's references, such as `var.a`, in source order. Includes references
+    /// in branches that would not be evaluated, but not references to the variables of its own
+    /// `for` expressions.
     pub fn traversals(&self) -> Vec<&Traversal> {
         let references = self.references().into_iter();
         references.map(|reference| reference.traversal).collect()
@@ -79,8 +81,8 @@ impl Expr {
         Self::with_origin(kind, self.span().clone(), self.origin().clone())
     }
 
-    /// Returns the traversal if [`Expr::to_static`] yields nothing else. `null`, `true` and
-    /// `false` count as names.
+    /// Returns the expression as a traversal, if the result of [`Expr::to_static`] is a plain
+    /// traversal. `null`, `true` and `false` count as names.
     pub fn as_traversal(&self) -> Option<Traversal> {
         let expr = self.to_static().ok()?;
         let name = match expr.kind() {
@@ -170,7 +172,8 @@ fn collect_references<'a>(
             bound.truncate(outer);
         }
         kind => {
-            // The base is the first child, and only the base is followed by the accessors.
+            // In `a[i].b`, the accessors `[i].b` apply to the first child, `a`, and not to the
+            // index `i`. Pass them to the first child only.
             let mut following: &[Accessor] = match kind {
                 ExprKind::Access { accessors, .. } => accessors,
                 _ => &[],

@@ -21,7 +21,7 @@ const INTEGER_PRECISION: u32 = 64;
 /// Maximum magnitude of the binary exponent, about 4,900 decimal digits. Numbers are printed
 /// without an exponent, and printing takes quadratic time.
 const MAX_EXPONENT: i64 = 1 << 14;
-/// Conversion between binary and decimal takes a step for this much of the squared digit count.
+/// Converting between binary and decimal costs `digits^2 / SQUARED_DIGITS_PER_STEP` budget steps.
 const SQUARED_DIGITS_PER_STEP: u64 = 16 << 10;
 
 /// A binary floating-point number or an infinity, but never NaN.
@@ -35,7 +35,8 @@ pub struct Number {
     precision: u32,
 }
 
-/// Every number has exactly one representation.
+/// The storage of a number's value. The form is canonical: a given value always uses the same
+/// variant with the same contents.
 #[derive(Clone)]
 enum Repr {
     Small(i64),
@@ -67,7 +68,8 @@ impl Exact {
         self.mantissa.bits() as i64 + self.exponent
     }
 
-    /// Returns the mantissa for `exponent`. A larger exponent must only drop zero bits.
+    /// Returns the mantissa that represents the same value with the given `exponent`. The caller
+    /// must ensure that rescaling to a larger exponent drops only zero bits.
     fn scaled_to(&self, exponent: i64) -> BigInt {
         match self.exponent - exponent {
             shift @ 0.. => &self.mantissa << shift,
@@ -81,7 +83,8 @@ impl Exact {
         let dividend = &self.mantissa << shift;
         let quotient = &dividend / &divisor.mantissa;
         let inexact = &quotient * &divisor.mantissa != dividend;
-        // An extra low bit distinguishes a tie from a quotient that is slightly larger.
+        // Append a sticky bit that is set if the division has a remainder. Rounding can then
+        // distinguish an exact tie from a slightly larger quotient.
         let sticky = quotient.signum() * u8::from(inexact);
         Self {
             mantissa: (quotient << 1) + sticky,
@@ -198,7 +201,9 @@ impl Number {
                 let scale = i32::try_from(exact.exponent).ok();
                 match (mantissa, scale.filter(|scale| scale.abs() < 1000)) {
                     (Some(mantissa), Some(scale)) => mantissa * 2f64.powi(scale),
-                    // Near the limits of `f64`, the standard parser handles subnormal numbers.
+                    // The mantissa or exponent is too extreme for the multiplication above. Convert
+                    // through a decimal string instead, because the standard parser handles
+                    // subnormal results correctly.
                     _ => (self.format('e', Some(40)).parse()).unwrap_or(sign * f64::INFINITY),
                 }
             }
@@ -308,9 +313,10 @@ macro_rules! from_integer {
 
 from_integer!(i32, i64, u32, u64, usize);
 
-/// Computes the factor between binary and decimal scaling, and charges the conversion that follows.
+/// Computes `5^exponent` for converting between binary and decimal (`10^n = 2^n * 5^n`), and
+/// charges the budget for that conversion.
 fn power_of_five(exponent: u64) -> BigUint {
-    // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+    // Ignoring the error is safe: the budget stays exhausted, so the caller's next charge fails.
     let _ = budget::spend((exponent * exponent / SQUARED_DIGITS_PER_STEP) as usize);
     BigUint::from(5u8).pow(exponent as u32)
 }

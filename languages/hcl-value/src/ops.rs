@@ -131,7 +131,8 @@ pub fn index(collection: &Value, key: &Value) -> Result<Value, Error> {
             Some(name) if ty.is_collection() => {
                 by_name(collection, name, key.contains_marks())?.with_marks(key.marks())
             }
-            // OpenTofu does not mark an attribute that is selected by a marked name.
+            // Unlike with a map, indexing an object with a sensitive key does not make the result
+            // sensitive. This matches OpenTofu.
             Some(name) => by_name(collection, name, key.contains_marks())?,
             None => unknown_element(ty),
         },

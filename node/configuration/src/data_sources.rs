@@ -17,15 +17,18 @@ use anneal_hcl_value::{Type, Value, json};
 use crate::pin;
 use crate::remote_state::{self, SourceStacks};
 
-/// The typed JSON of each result, by a digest of the data source's address and arguments.
+/// The results of data source reads, each encoded as JSON with its type. The key is a digest of the
+/// data source's address and arguments.
 pub(crate) type Results = BTreeMap<String, String>;
 
-/// Intercepts the reads of data sources, and forwards all other requests to the plugins.
+/// Wraps the provider plugins to record data source results during a preview, and to replay those
+/// results during the apply. All other requests go straight to the plugins.
 pub(crate) struct Recorder<'a> {
     pub(crate) plugins: &'a Plugins,
     pub(crate) host: &'a dyn Host,
     pub(crate) sources: &'a SourceStacks<'a>,
-    /// The directories of the plan and of the apply, if they differ.
+    /// The paths of `plan/` and `apply/`, or `None` if planning and applying use the same
+    /// directory.
     pub(crate) copies: Option<(&'a str, &'a str)>,
     pub(crate) reviewed: &'a Results,
     pub(crate) results: RefCell<Results>,
@@ -36,7 +39,9 @@ impl Recorder<'_> {
         json::decode_typed(self.reviewed.get(key?)?, &Type::Dynamic).ok()
     }
 
-    /// Reads from the plugins. Paths in the apply's directory are redirected to the plan's.
+    /// Sends the read requests to the provider plugins. Expressions see paths under `apply/`, but
+    /// planning uses the files under `plan/`. Paths are therefore rewritten to `plan/` in the
+    /// requests, and back to `apply/` in the responses.
     fn read_plugins(&self, mut requests: Vec<ReadRequest>) -> Vec<Response<Value>> {
         let Some((plan, apply)) = self.copies else {
             return self.plugins.read(&requests);
@@ -51,8 +56,9 @@ impl Recorder<'_> {
         responses
     }
 
-    /// A data source that may write files runs again even if its result is replayed, because
-    /// another preview may have rebuilt the plan's directory since the review.
+    /// Returns whether a read must be sent to the provider plugin. A result replayed from the
+    /// preview normally makes that unnecessary. A data source that may write files runs again
+    /// anyway, because another preview may have rebuilt the `plan/` directory in the meantime.
     fn needs_plugin(&self, request: &ReadRequest, is_replayed: bool) -> bool {
         let provider = &request.provider.config.provider;
         let writes_files = self.copies.is_some() && pin::uses_disk(provider);
@@ -60,7 +66,8 @@ impl Recorder<'_> {
     }
 }
 
-/// Returns `None` for an ephemeral resource, whose value must not be recorded.
+/// Returns the key under which a read's result is recorded. Returns `None` for an ephemeral
+/// resource, whose value must not be recorded.
 fn key(request: &ReadRequest) -> Option<String> {
     if request.address.resource.mode != ResourceMode::Data {
         return None;
@@ -92,7 +99,8 @@ impl Providers for Recorder<'_> {
         let forwarded = lookups.iter().filter(|it| it.3).map(|it| it.0.clone());
         let mut responses = self.read_plugins(forwarded.collect()).into_iter();
         let respond = |(request, key, reviewed, is_forwarded): (&ReadRequest, _, _, bool)| {
-            // Another stack's outputs are never replayed, because the client holds the record.
+            // Always read another stack's outputs again instead of replaying them. The recorded
+            // results come from the client, which could have altered them.
             if let Some(response) = self.sources.read(request) {
                 return response;
             }

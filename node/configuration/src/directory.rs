@@ -39,13 +39,14 @@ use self::storage::StackKey;
 pub use self::upkeep::{Cleanup, WorkingDirectories};
 
 pub(crate) struct WorkingDirectory<'a> {
-    /// The root module during the plan.
+    /// The path of the root module's directory during the plan.
     pub(crate) plan_root: PathBuf,
-    /// The root module during the apply.
+    /// The path of the root module's directory during the apply.
     pub(crate) apply_root: String,
     /// The value of `path.cwd`.
     pub(crate) cwd: String,
-    /// The pin of the stack's current revision.
+    /// The host that stores the working directory of the stack's current revision, and the id of
+    /// the upload that the directory must contain.
     pub(crate) pin: Option<Pin>,
     host: &'a str,
     copies: Option<Copies<'a>>,
@@ -73,7 +74,8 @@ impl<'a> WorkingDirectory<'a> {
         })
     }
 
-    /// Waits for other plans of the stack, and then writes the uploaded files.
+    /// Prepares the stack's working directory from the files uploaded with `request`. Blocks while
+    /// another plan of the same stack is using the directory.
     pub(crate) fn uploaded(
         host_directory: &Path,
         request: &ConfigurationRequest<'a>,
@@ -126,19 +128,22 @@ impl<'a> WorkingDirectory<'a> {
         })
     }
 
-    /// Returns the top directories of the plan and of the apply, if the files were uploaded.
+    /// Returns the paths of `plan/` and `apply/`, or `None` if the user's own directory is used
+    /// instead of uploaded files.
     pub(crate) fn copies(&self) -> Option<(&str, &str)> {
         let copies = self.copies.as_ref()?;
         copies.plan.to_str().zip(copies.apply.to_str())
     }
 
-    /// Returns the pinned host, if the files of earlier applies are not available to this plan.
+    /// If the files of earlier applies are not available to this plan, returns the host that stored
+    /// them.
     pub(crate) fn lost_on(&self) -> Option<&str> {
         let (pin, copies) = self.pin.as_ref().zip(self.copies.as_ref())?;
         (!copies.has_earlier_files()).then_some(&pin.host)
     }
 
-    /// Stages the uploaded and the generated files, and returns the pin that installs them.
+    /// Stages the uploaded and the generated files. Returns this host and the upload's id, which
+    /// the new revision stores so that its actions can install the files.
     pub(crate) fn stage(&self) -> Result<Option<Pin>, SubmitError> {
         let upload = self.copies.as_ref().map(Copies::stage).transpose();
         Ok(upload.map_err(disk_error)?.map(|upload| Pin {
@@ -147,7 +152,8 @@ impl<'a> WorkingDirectory<'a> {
         }))
     }
 
-    /// Makes the cleanup examine the directory once the stack is deleted.
+    /// Records that a destroy was requested, so that the directory is considered for removal once
+    /// the stack is deleted.
     pub(crate) fn mark_destroyed(&self) -> Result<(), SubmitError> {
         let marked = self.copies.as_ref().map_or(Ok(()), Copies::mark_destroyed);
         marked.map_err(disk_error)

@@ -16,8 +16,12 @@ pub(crate) fn uses_disk(provider: &ProviderAddress) -> bool {
     matches!(&*provider.type_name, "local" | "archive" | "external")
 }
 
-/// Returns whether the apply may use the working directory. `root` is the root module during the
-/// plan, and `apply_top` is the top directory during the apply.
+/// Returns whether the stack must be pinned to the host of its working directory. This is the case
+/// if the configuration has a provisioner, a provider that uses local files, or an argument that
+/// names a file in the directory.
+///
+/// `root` is the root module's path during the plan. `apply_top` is the top of the working
+/// directory during the apply.
 pub(crate) fn is_needed(
     config: &Config,
     plan: &Plan,
@@ -36,7 +40,8 @@ pub(crate) fn is_needed(
         || arguments.any(|value| names_file(value, files, root, apply_top))
 }
 
-/// A plain word that matches a directory, such as `app`, is more likely a name than a path.
+/// Returns whether any string in `value` is a path into the working directory. A plain word that
+/// matches a directory, such as `app`, does not count, because it is more likely a name.
 fn names_file(value: &Value, files: &FileAccess, root: &Path, apply_top: &str) -> bool {
     let Some(text) = value.as_str() else {
         return value

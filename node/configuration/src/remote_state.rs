@@ -24,7 +24,8 @@ pub(crate) fn read(config: &Value, host: &dyn Host) -> Response<Value> {
     }
 }
 
-/// Rejects a read that would be left to an engine, which does not know the data source.
+/// Rejects a `terraform_remote_state` data source that cannot be read until the apply. An engine
+/// would have to read it then, and engines do not implement this data source.
 pub(crate) fn reject_pending(compiled: &Compiled) -> Result<(), Diagnostic> {
     let pending = compiled.resources.iter().find(|resource| {
         let definition = resource.definition.as_ref();
@@ -50,7 +51,8 @@ fn read_file(config: &Value, path: &str, host: &dyn Host) -> Result<Value, Strin
     Ok(with_outputs(config, outputs))
 }
 
-/// Returns the data source's result. A null output counts as missing, so its default applies.
+/// Builds the result of a `terraform_remote_state` data source: its arguments (`config`) plus an
+/// `outputs` attribute. The `defaults` argument fills in missing and null outputs.
 fn with_outputs(config: &Value, outputs: impl Iterator<Item = (Name, Value)>) -> Value {
     let defaults = config.get("defaults").map(|it| it.entries().clone());
     let mut all = defaults.unwrap_or_default();

@@ -43,7 +43,7 @@ use crate::{document, load, namespace, state_import};
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
                                every object.\nTo read them all, pass -refresh=true.";
 
-/// The `$program` of each provider.
+/// The plugin selected for each provider, as stored under the `$program` key.
 type Programs = BTreeMap<ProviderAddress, Json>;
 
 pub(crate) struct Run<'a> {
@@ -152,7 +152,8 @@ impl Run<'_> {
         record.sources = sources.digest(&record.seed());
         record.files = host.digests();
         record.data_sources = recorder.results.take();
-        // A replayed data source would not repeat its warnings.
+        // If the plan must be repeated, reuse the data source results only if there were no
+        // warnings. A replayed result would not report its warnings again.
         let reads = match has_warnings {
             true => &no_results,
             false => &record.data_sources,
@@ -257,7 +258,8 @@ impl Run<'_> {
         if self.request.terraform_state.is_none() {
             stored::assign_types(&mut state, stored, &plugins);
         }
-        // The plan reports an unavailable provider at the block that needs the provider.
+        // Skip providers whose plugin is unavailable. Planning reports that error later, at the
+        // block that uses the provider.
         let providers = requirements.keys().chain(earlier.keys());
         let programs = providers.filter_map(|it| Some((it.clone(), plugins.program(it).ok()?)));
         let programs = programs.collect();
@@ -280,7 +282,8 @@ impl Run<'_> {
         })
     }
 
-    /// Checks a plan against the reviewed plan.
+    /// Checks that the plan computed for the apply still matches the plan that the user reviewed. A
+    /// state file import must also leave all objects unchanged, unless `accept_changes` is set.
     fn approve(&self, plan: &Plan, record: &Record, reviewed: &Record) -> Result<(), Failure> {
         if let Some(reason) = record.difference(reviewed) {
             return Err(record::stale(&reason).into());
@@ -291,7 +294,8 @@ impl Run<'_> {
         Ok(())
     }
 
-    /// Describes the effects of an apply that are not changes of objects.
+    /// Returns notes about effects that the plan's list of changes does not show, such as importing
+    /// a state file or resuming an unfinished apply.
     fn notes(&self, plan: &Plan) -> Vec<String> {
         let mut notes = Vec::new();
         if self.request.terraform_state.is_some() {

@@ -35,7 +35,8 @@ pub(crate) fn read(
     Ok(state)
 }
 
-/// Refuses a plan that would lose track of an object in the state file.
+/// Checks that the plan imports every object in the Terraform state file. Fails if an object is
+/// missing from the configuration, or depends on values that are not known yet.
 pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
     let deleted = plan
         .resources
@@ -69,7 +70,8 @@ pub(crate) fn check_unchanged(plan: &Plan) -> Result<(), Diagnostic> {
     ))
 }
 
-/// An update that only changes which attributes are sensitive does not reach the provider.
+/// Returns whether the change creates, updates or replaces an object. An update that only changes
+/// which attributes are sensitive does not count, because the provider is not called.
 fn writes(change: &ResourceChange) -> bool {
     match change.action {
         Action::Update => change.before.known_equals(&change.after) != Some(true),

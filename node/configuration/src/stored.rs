@@ -45,7 +45,8 @@ impl<'a> Stored<'a> {
         instances.filter_map(|instance| Some((managed_address(&instance.name)?, *instance)))
     }
 
-    /// Returns a warning for each object whose deletion continues whatever the plan shows.
+    /// Returns a warning for each object whose last delete attempt has an unknown outcome. Anneal
+    /// keeps retrying such a deletion, regardless of the plan.
     pub(crate) fn unknown_deletions(&self) -> impl Iterator<Item = Diagnostic> {
         let unknown = self.managed().filter(|it| it.1.is_deletion_unknown);
         unknown.map(|(address, _)| {
@@ -57,8 +58,9 @@ impl<'a> Stored<'a> {
         })
     }
 
-    /// Returns the objects, without their types, and the outputs. A create that has not returned
-    /// an object is left out, so that the plan shows the create again.
+    /// Builds the prior state from the stored objects and outputs. The objects get their schema
+    /// types later, in `assign_types`. An instance whose create has not returned an object is left
+    /// out, so that the plan shows the create again.
     pub(crate) fn state(&self) -> Result<State, Diagnostic> {
         let mut state = State::default();
         for (address, instance) in self.managed().filter(|it| !it.1.private.is_empty()) {
@@ -78,7 +80,8 @@ impl<'a> Stored<'a> {
         Ok(state)
     }
 
-    /// Returns the providers of `state`, with the plugins that the stack last used.
+    /// Maps each provider in `state` to the plugin with which the stack's objects were last
+    /// applied.
     pub(crate) fn programs(&self, state: &State) -> StoredPrograms {
         let mut programs = StoredPrograms::new();
         for (address, object) in &state.resources {
@@ -99,7 +102,8 @@ impl<'a> Stored<'a> {
         Some(newest.value.get(DIRECTORY_KEY)?.as_str()?.to_owned())
     }
 
-    /// Returns the provider configuration of the applied definition, with the reserved keys.
+    /// Returns the provider configuration with which the instance was last created or updated,
+    /// including its secrets and the reserved keys that Anneal adds, such as `$program`.
     fn provider_config(&self, instance: &StoredInstance) -> Option<Json> {
         let config = ProviderConfig::of(&instance.body).ok()??;
         let secrets = config.secrets(&self.stack.parameters)?;
@@ -107,7 +111,8 @@ impl<'a> Stored<'a> {
     }
 }
 
-/// The bodies of outputs carry their own sensitivity, so attributes are never marked here.
+/// Attributes are never marked as sensitive here, because each compiled output expression records
+/// its own sensitivity.
 impl Lookup for Stored<'_> {
     fn stack_id(&self) -> Option<String> {
         None
@@ -126,7 +131,8 @@ impl Lookup for Stored<'_> {
     }
 }
 
-/// Returns `None` for the name of a data source or of an auxiliary resource.
+/// Parses a resource name as the address of a managed resource. Returns `None` for the name of a
+/// data source or of an auxiliary resource.
 pub(crate) fn managed_address(name: &str) -> Option<InstanceAddress> {
     let address = InstanceAddress::from_resource_name(name).filter(|_| !is_auxiliary(name))?;
     (address.resource.mode == ResourceMode::Managed).then_some(address)
@@ -163,8 +169,9 @@ fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
     })
 }
 
-/// Gives each object the type of its schema, and marks the parts that `stored` records as
-/// sensitive. An object of another schema version stays as it is, for its provider to upgrade.
+/// Converts each object in `state` to the type that its provider's schema declares, and restores
+/// the sensitive marks recorded in `stored`. An object written with another schema version is not
+/// converted, because its provider must upgrade the object first.
 pub(crate) fn assign_types(state: &mut State, stored: &Stored<'_>, providers: &dyn Providers) {
     let mut types = BTreeMap::new();
     for (address, object) in &mut state.resources {

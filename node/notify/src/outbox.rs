@@ -20,9 +20,12 @@ use crate::{
 const MAX_QUEUED: u64 = 10_000;
 /// Age after which a failed notification is dropped. Covers an outage over a weekend.
 const MAX_AGE_MS: u64 = 3 * 24 * 60 * 60 * 1000;
-/// Bounds the size of the outbox record. At the limit, the oldest period ends early.
+/// Maximum number of quiet periods tracked at once, which bounds the size of the outbox record.
+/// During a quiet period, a stack's repeated events are counted and then sent as one summary. At
+/// the limit, the oldest period ends early.
 const MAX_QUIET_PERIODS: usize = 500;
-/// The cursor is committed after this many unreported events, which bounds a new leader's replay.
+/// The cursor is committed after this many events even if none caused a notification. This limits
+/// how many events a new leader must replay.
 const CHECKPOINT_EVENTS: u64 = 20_000;
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 const MAX_BACKOFF: Duration = Duration::from_secs(5 * 60);
@@ -31,9 +34,10 @@ const MAX_BACKOFF: Duration = Duration::from_secs(5 * 60);
 pub(crate) struct Outbox {
     stored: StoredOutbox,
     subscribed: Vec<i32>,
-    /// Makes ids unique across webhooks, and across restores of the same backup.
+    /// Prefix of notification ids. Keeps the ids unique across webhooks, and across clusters
+    /// restored from the same backup.
     id_prefix: String,
-    /// The sequence numbers that have a record.
+    /// The sequence numbers of the queued notifications that have been committed.
     committed: Range<u64>,
     uncommitted: BTreeMap<u64, StoredNotification>,
     events_since_commit: u64,
@@ -53,7 +57,8 @@ impl Outbox {
 
     pub(crate) fn subscribe(&mut self, events: Vec<i32>) {
         self.subscribed = events;
-        // Commit the cursor, or a new leader would replay older events of the added types.
+        // Commit the cursor. Otherwise a new leader would resume from an older cursor, and report
+        // past events of the newly subscribed types.
         self.is_dirty = true;
     }
 
@@ -93,8 +98,9 @@ impl Outbox {
         }
     }
 
-    /// Queues a notification for each new review. Every review starts as pending, so a review that
-    /// has already been decided is included.
+    /// Queues a `PlanPending` notification for each review that has not been seen before. A review
+    /// that is already approved or rejected gets a notification too, because every review starts as
+    /// pending.
     pub(crate) fn observe_reviews(&mut self, reviews: Vec<Review>) {
         let ids = reviews.iter().map(|review| review.id.clone()).collect();
         let known = std::mem::replace(&mut self.stored.known_reviews, ids);
@@ -134,7 +140,7 @@ impl Outbox {
 
     pub(crate) fn record_delivery(&mut self, sequence: u64, now_ms: u64) {
         let before = self.stored.status.take().unwrap_or_default();
-        // The queue may have overflowed during the request.
+        // The notification may have been dropped while it was being sent, if the queue overflowed.
         let was_dropped = sequence < self.stored.head;
         self.stored.head = self.stored.head.max(sequence + 1);
         self.stored.status = Some(WebhookStatus {
@@ -146,7 +152,9 @@ impl Outbox {
         self.is_dirty = true;
     }
 
-    /// Records a failed attempt to send a notification from `time_ms`. Returns the backoff.
+    /// Records a failed attempt to send the notification `sequence`, and returns the delay before
+    /// the next attempt. `time_ms` is the time of the notification's event, which is checked
+    /// against `MAX_AGE_MS`.
     pub(crate) fn record_failure(
         &mut self,
         sequence: u64,
@@ -180,8 +188,9 @@ impl Outbox {
             .min()
     }
 
-    /// Queues the summaries that are due, and returns all changes since `version` of the outbox
-    /// record. The caller must discard the outbox unless the writes are committed.
+    /// Queues the event summaries that are due, and returns the writes that persist all changes to
+    /// the outbox. The writes expect the stored outbox record to be at `version`. If they are not
+    /// committed, the caller must discard this `Outbox`.
     pub(crate) fn take_writes(
         &mut self,
         id: &WebhookId,

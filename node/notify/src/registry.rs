@@ -13,7 +13,8 @@ use crate::{
     signature::SigningKey,
 };
 
-/// Limit per namespace. Each webhook has a queue in the memory of every member.
+/// Maximum number of webhooks per namespace. Limited because every member keeps each webhook's
+/// queue in memory.
 const MAX_WEBHOOKS: usize = 16;
 const MAX_NAME_BYTES: usize = 63;
 const MAX_URL_BYTES: usize = 2048;
@@ -159,7 +160,8 @@ fn parse_id(namespace: &str, name: &str) -> Result<WebhookId, WebhookError> {
 fn normalize(mut config: WebhookConfig) -> Result<WebhookConfig, WebhookError> {
     let url = reqwest::Url::parse(&config.url);
     let is_http = url.is_ok_and(|url| matches!(url.scheme(), "http" | "https"));
-    // The parser ignores line breaks, so it would join the URLs of a file with several lines.
+    // Reject line breaks explicitly. The URL parser ignores them, so it would read a file with
+    // several URLs as a single URL.
     if !is_http || config.url.len() > MAX_URL_BYTES || config.url.contains(char::is_whitespace) {
         return Err(WebhookError::InvalidUrl);
     }

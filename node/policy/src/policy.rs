@@ -25,12 +25,12 @@ pub struct Policy {
     /// The Unix user of the namespace's commands, files and plugins.
     pub user: Option<String>,
     pub approval: Approval,
-    /// The value of [`POOL_LABEL`] that engines need.
+    /// If set, only engines whose [`POOL_LABEL`] label has this value run the namespace's actions.
     pub pool: Option<String>,
     pub max_stacks: Option<u64>,
     pub max_resources: Option<u64>,
     pub max_concurrent_actions: Option<u64>,
-    /// Empty if the namespace has no policy.
+    /// The namespace's name, or an empty string if no policy is set for the namespace.
     namespace: String,
     types: Option<AllowList>,
     providers: Option<AllowList>,
@@ -54,7 +54,8 @@ impl Policy {
         view.map_or_else(Self::default, |view| Self::of(state, &view.row.namespace))
     }
 
-    /// Returns whether any namespace has a policy. Cheaper than looking up a stack.
+    /// Returns whether any namespace has a policy. Callers can use this cheap check to avoid
+    /// looking up a stack's namespace and policy.
     pub fn exists_in(state: &StateMachine) -> bool {
         state.records(RecordKind::Policy, None).next().is_some()
     }
@@ -145,8 +146,9 @@ impl Policy {
         Err(self.unlisted(Rule::Provisioners, "provisioner", kind))
     }
 
-    /// Checks a use of a member's host that no allow-list covers. `subject` completes the sentence
-    /// "the policy forbids …".
+    /// Checks that the policy lets stacks use a member's own files and cloud credentials. Call this
+    /// for access that the allow-lists of types, providers and provisioners do not cover. `subject`
+    /// describes the access, and appears in the error after "forbids".
     pub fn check_host_access(&self, subject: &str) -> Result<(), Violation> {
         if self.allows_host_access() {
             return Ok(());
@@ -190,7 +192,8 @@ impl Policy {
     }
 
     fn unlisted(&self, rule: Rule, noun: &str, name: &str) -> Violation {
-        // An administrator may paste the remedy into a shell, and the name comes from a template.
+        // Check the name for special characters before putting it in the suggested command. The
+        // name comes from a template, and an administrator may paste the command into a shell.
         let is_plain = |c: char| c.is_alphanumeric() || "_-.:/".contains(c);
         let argument = match name.chars().all(is_plain) {
             true => name,

@@ -5,21 +5,25 @@ use anneal_proto::v1::namespace_policy::{AllowList, Approval};
 
 use crate::allow_list::PROVIDER_TYPES;
 
-/// Limit per allow-list, because every action is matched against the patterns.
+/// Maximum number of patterns per allow-list. Limited because every action is matched against the
+/// patterns.
 const MAX_PATTERNS: usize = 256;
-/// Limit on a pattern, a pool or a user. Longer than any type name in use.
+/// Maximum length of an allow-list pattern, an engine pool name or a Unix user name, in bytes. Long
+/// enough for a pattern to spell out any resource type name in use.
 const MAX_NAME_BYTES: usize = 256;
 const PROVISIONERS: [&str; 3] = ["local-exec", "remote-exec", "file"];
-/// The types of the `restricted` preset. Each of these types either has no effects or needs a
-/// provider, and the preset allows no provider.
+/// The resource types that the `restricted` preset allows. The broad patterns are safe: any
+/// matching type with side effects also needs a provider, and the preset's provider allow-list is
+/// empty.
 const RESTRICTED_TYPES: [&str; 3] = ["OS::*", "AWS::*", PROVIDER_TYPES];
 
-/// A policy that cannot be stored.
+/// The validation error for a policy whose rules are invalid.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid policy: {0}")]
 pub struct InvalidPolicy(String);
 
-/// Adds the rules of `preset`, which may be empty, and validates the result.
+/// Adds the rules of the named `preset` to `rules`, and validates the result. An empty name selects
+/// no preset.
 pub fn complete_rules(
     mut rules: NamespacePolicy,
     preset: &str,

@@ -78,11 +78,12 @@ impl AuthLayer {
         let connection = connection
             .ok_or_else(|| Status::internal("the request has no connection information"))?;
         let needs = required_access(request.uri().path());
-        // An unknown method may belong to a later release.
+        // Report an unknown method as unimplemented, because the client may be from a later
+        // release.
         let needs = needs.ok_or_else(|| Status::unimplemented(""))?;
         if needs == RequiredAccess::Public {
-            // Public calls are not tracked, so that unauthenticated clients cannot protect a
-            // connection from eviction.
+            // Do not register a public call as open. A connection with an open call is never
+            // evicted, so unauthenticated clients could otherwise hold on to connection slots.
             return Ok(None);
         }
         if connection.certificate.is_some() {
@@ -96,8 +97,9 @@ impl AuthLayer {
                 .authenticate(&connection, request.headers()),
             needs,
         ) {
-            // Authentication failed, but the request may still carry a resource token. Admit it as
-            // anonymous and, like a public call, do not track it.
+            // Authentication failed, but this method also accepts a resource's signal token in the
+            // request body. Admit the caller as anonymous. As for public methods, do not register
+            // an open call on the connection.
             (Err(_), RequiredAccess::RoleOrResourceToken(_)) => {
                 let permit = Permit::issue(Caller::anonymous(), needs)?;
                 request.extensions_mut().insert(permit);
@@ -167,8 +169,8 @@ impl AuthLayer {
             .get(token::HEAT_HEADER)
             .and_then(|presented| presented.to_str().ok());
         let presented = presented.unwrap_or_default().to_owned();
-        // Only pass on Anneal access tokens. Heat clients send a placeholder token even when
-        // authentication is disabled.
+        // Copy Heat's token header to `Authorization` only if it holds an Anneal access token. Heat
+        // clients send a placeholder token even when authentication is disabled.
         if token::is_access_token(&presented)
             && let Ok(presented) = format!("{BEARER}{presented}").parse()
         {
@@ -191,8 +193,8 @@ impl AuthLayer {
             .authenticate(&connection, request.headers())
             .is_err()
         {
-            // Unauthenticated calls are not tracked, so they cannot protect a connection from
-            // eviction.
+            // Do not register an unauthenticated call as open, because that would protect its
+            // connection from eviction.
             return Ok(None);
         }
         let is_http1 = request.version() < Version::HTTP_2;

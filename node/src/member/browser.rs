@@ -54,8 +54,9 @@ enum SignInCredential {
     },
 }
 
-/// Starts single sign-on. The browser holds the pending login, so that unauthenticated requests
-/// occupy no memory on the member. The provider accepts only registered redirect URIs.
+/// A request to start single sign-on. The state of the pending login is kept in the browser, so
+/// that unauthenticated requests occupy no memory on the member. The browser may choose
+/// `redirect_uri`, because the identity provider accepts only registered URIs.
 #[derive(Deserialize)]
 struct SignOnRequest {
     issuer: String,
@@ -114,7 +115,8 @@ impl BrowserAuth {
             .as_ref()
             .and_then(|external_user| external_user.authorization_header());
         if let Some(connection) = request.extensions_mut().get_mut::<ConnectionInfo>() {
-            // Keep the addresses and TLS state of the actual connection.
+            // Take the credentials from the session, but keep the addresses and the TLS flag of the
+            // connection that sent this request.
             *connection = ConnectionInfo {
                 addresses: connection.addresses.clone(),
                 is_secure: connection.is_secure,

@@ -25,7 +25,8 @@ use tokio::sync::{mpsc, oneshot};
 
 use super::types::coerce_properties;
 
-/// Interval between the calls of a pending step that specifies no interval.
+/// Delay before a call is repeated if the worker reports that the step is still pending, and does
+/// not specify a delay.
 const DEFAULT_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The outgoing messages and pending calls of one worker.
@@ -136,7 +137,8 @@ impl CancelOnDrop<'_> {
             call: self.id,
             why: reason.to_owned(),
         };
-        // If the queue is full, the worker has stopped reading and will lose its lease.
+        // Ignore a full queue, which means that the worker has stopped reading and will lose its
+        // lease.
         let _ = self.calls.outbound.try_send(Message::Cancel(cancel));
     }
 }
@@ -155,7 +157,7 @@ impl Drop for CancelOnDrop<'_> {
 /// templates.
 pub struct WorkerProvider {
     schemas: Vec<TypeSchema>,
-    /// Names of the types that implement reads.
+    /// Names of the resource types for which the worker can read an object's current state.
     read: Vec<String>,
     calls: Option<Arc<WorkerCalls>>,
 }
@@ -254,8 +256,8 @@ impl Provider for WorkerProvider {
         &self.schemas
     }
 
-    /// Workers choose their own ids, so equal ids are only taken to mean the same object if the
-    /// type and properties are equal too.
+    /// Workers choose their own physical ids, which may not be unique. Two instances therefore
+    /// refer to the same object only if their ids, types and properties are all equal.
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         match request.instance.properties {
             Some(properties) => IdScope::Shared {
@@ -353,7 +355,8 @@ impl Provider for WorkerProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // This method is unused, because `look` delegates the entire probe to the worker.
+        // Never called. `look` is overridden below, so that the worker itself finds the object
+        // after an interrupted call.
         Ok(None)
     }
 
@@ -448,8 +451,8 @@ fn decode_failure(ctx: &CallContext, failure: proto::Failure) -> Failure {
     let verdict = match (failure.effect(), failure.left) {
         (failure::Effect::None, _) => FailureEffect::NothingDone,
         (failure::Effect::Left, left) => {
-            // If the partial object cannot be parsed, report an unknown outcome so that the
-            // instance is probed.
+            // The failed call left a partial object behind. If the worker's description of that
+            // object cannot be parsed, report an unknown outcome so that the instance is probed.
             let left = decode_object(ctx, left.unwrap_or_default());
             left.map_or(FailureEffect::Unknown, |left| {
                 FailureEffect::LeftBehind(Box::new(left))

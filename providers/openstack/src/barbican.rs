@@ -15,7 +15,8 @@ use crate::cloud::listing::{Collection, malformed};
 use crate::cloud::{Cloud, Service};
 use crate::object::{Call, ResourceType};
 
-/// For both collections, `key` is the field that holds an object's URL.
+/// Barbican's secrets. Here and in `CONTAINERS`, `Collection::key` names the field that holds an
+/// object's URL, such as `secret_ref`, instead of a JSON envelope.
 const SECRETS: Collection =
     Collection::plain(Service::KeyManager, "secrets", "secret_ref", "secrets");
 const CONTAINERS: Collection = Collection::plain(
@@ -83,12 +84,13 @@ fn declared<'a>(properties: &'a Values, name: &str) -> Option<&'a str> {
     text.filter(|text| !text.is_empty())
 }
 
-/// Returns the declared name, or the generated name.
+/// Returns the template's `name` property, or the name that Anneal generates for the instance if
+/// the property is unset.
 fn name(call: &Call<'_>, properties: &Values) -> String {
     declared(properties, "name").map_or_else(|| physical_name(call.ctx), str::to_owned)
 }
 
-/// Creates an object, and returns an object that has only the new ID.
+/// Creates a secret or container, and returns JSON that contains only the new ID.
 async fn create(call: &Call<'_>, collection: Collection, body: Values) -> Result<Value, Failure> {
     let body = Value::Object(body);
     let request = ServiceRequest::post(collection.service, collection.path, &body);
@@ -96,7 +98,8 @@ async fn create(call: &Call<'_>, collection: Collection, body: Values) -> Result
     Ok(serde_json::json!({ "id": created[collection.key] }))
 }
 
-/// Reads an object. A URL remains the object's ID even if Barbican now reports another host.
+/// Reads an object. If `id` is a URL, the result keeps that URL as its ID, even if Barbican now
+/// reports a URL with another host.
 async fn read(call: &Call<'_>, collection: Collection, id: &str) -> Result<Option<Value>, Failure> {
     let request = ServiceRequest::get(collection.service, object_path(collection, id)?);
     let response = call.cloud.execute(call.ctx, request).await?;
@@ -153,7 +156,9 @@ fn is_created_by_caller(call: &Call<'_>, object: &Value) -> bool {
     object["creator_id"].is_null() || object["creator_id"].as_str() == user
 }
 
-/// Returns the error for an untagged object that a lost create may or may not have created.
+/// Returns the error for an object that matches the resource but has no ownership tag. Anneal
+/// cannot determine whether its own interrupted request created the object, so the error asks the
+/// operator to run `anneal resource resolve`.
 fn unproven(object: &Value) -> Failure {
     Failure::cannot_tell(format!(
         "{} matches this resource but has no ownership tag; check whether it belongs to this \

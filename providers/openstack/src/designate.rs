@@ -62,7 +62,8 @@ pub(crate) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![Box::new(Zone), Box::new(RecordSet)]
 }
 
-/// Returns the start of `description` that leaves room for the ownership tag.
+/// Removes any ownership tag from `description`, and truncates the text so that the text plus a new
+/// tag fits within `DESCRIPTION_MAX_CHARS`.
 fn shortened(call: &Call<'_>, description: Option<&Value>) -> Value {
     let room = DESCRIPTION_MAX_CHARS.saturating_sub(format_tag(call.ctx).len() + 1);
     let text = strip_tag(description.and_then(Value::as_str).unwrap_or_default());
@@ -70,7 +71,8 @@ fn shortened(call: &Call<'_>, description: Option<&Value>) -> Value {
     text.trim_end().into()
 }
 
-/// Converts the selected properties to the request fields that both types share.
+/// Converts the properties in `wanted` to request fields for a zone or record set. The description
+/// is truncated to leave room for the ownership tag.
 async fn common_fields(
     call: &Call<'_>,
     descriptor: &TypeDescriptor,
@@ -85,7 +87,8 @@ async fn common_fields(
     Ok(body)
 }
 
-/// Compares a property for an import. A description also matches in its shortened form.
+/// Compares a declared property with the object being imported. Descriptions are truncated to make
+/// room for the ownership tag, so two descriptions match if they are equal after truncation.
 async fn compare(
     kind: &dyn ResourceType,
     call: &Call<'_>,
@@ -174,7 +177,8 @@ impl ResourceType for Zone {
         wanted: PropertyFilter<'_>,
     ) -> Result<Values, Failure> {
         let mut body = common_fields(call, &ZONE, properties, wanted).await?;
-        // Heat ignores the properties of the other zone type, which Designate would reject.
+        // Drop the fields that do not apply to this zone's type (primary or secondary), as Heat
+        // does. Designate would reject them.
         let ignored: &[&str] = match is_secondary(properties) {
             true => &["email", "ttl"],
             false => &["masters"],
@@ -282,7 +286,8 @@ impl ResourceType for RecordSet {
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
         schema.stateful = false;
-        // A CNAME cannot coexist with another record set of the same name.
+        // Delete the old record set before creating its replacement, because a CNAME cannot coexist
+        // with another record set of the same name.
         schema.may_share_name = true;
     }
 
@@ -323,7 +328,8 @@ impl ResourceType for RecordSet {
     ) -> Result<UpdateOutcome, Failure> {
         let mut body = self.fields(call, properties, Some(changed)).await?;
         if changed.contains("ttl") {
-            // A record set with a null TTL inherits the TTL of its zone.
+            // If `ttl` was removed from the template, send null, which makes the record set inherit
+            // the TTL of its zone.
             body.entry("ttl").or_insert(Value::Null);
         }
         update(call, RECORD_SETS, object, body).await
@@ -340,7 +346,7 @@ impl ResourceType for RecordSet {
 
     fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
-            // Designate returns the records in no particular order.
+            // Compare the records as a set, because Designate returns them in no particular order.
             "records" => Some(json!(string_set(object.get("records")))),
             _ => field_value(&RECORD_SET, object, property),
         }
@@ -375,7 +381,8 @@ impl ResourceType for RecordSet {
 
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
         let mut sets = record_sets(call, properties).await?;
-        // Candidates are matched by their name in the template, which may be relative.
+        // Adoption compares each candidate's name with the name in the template. Unless that name
+        // is fully qualified, strip the zone from the names that Designate reports.
         if !declared_name(properties).is_some_and(|name| name.ends_with('.')) {
             for set in &mut sets {
                 let zone = format!(".{}", set["zone_name"].as_str().unwrap_or_default());

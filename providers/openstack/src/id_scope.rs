@@ -1,5 +1,5 @@
-//! Determines the scope in which a physical ID is unique, for types whose IDs are not generated
-//! UUIDs.
+//! Determines where a physical ID is unique. Unlike a generated UUID, a name or small integer can
+//! identify different objects in different clouds or regions.
 
 use anneal_provider::{IdScope, IdScopeRequest};
 
@@ -7,7 +7,8 @@ use crate::cloud::find::is_uuid;
 use crate::location::Location;
 use crate::nova::KeyPair;
 
-/// Types whose ids are names or small integers, unless the service generated a UUID.
+/// Resource types whose physical ID can be a name or a small integer instead of a globally unique
+/// UUID.
 const NAMED_TYPES: [&str; 3] = [
     "OS::Keystone::Region",
     "OS::Nova::Flavor",
@@ -19,7 +20,8 @@ const NAMED_TYPES: [&str; 3] = [
 pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let (type_name, instance) = (request.type_name, request.instance);
     let id = instance.physical_id.unwrap_or_default();
-    // A quota uses its project's ID, so quotas in different regions have the same ID.
+    // Some IDs can repeat across regions: names, small integers and quota IDs. A quota uses the ID
+    // of its project, which is the same in every region.
     let is_container = type_name == "OS::Swift::Container";
     let is_local = is_container
         || type_name == KeyPair::TYPE_NAME
@@ -33,7 +35,9 @@ pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     };
     let account = match is_container {
         true => stored.project.clone(),
-        // The id of a key pair with a `user` property already names the owner.
+        // Key pair names are unique only per user, so include the user in the scope. This is
+        // unnecessary if the ID contains a `/`: the template then sets `user`, and the user is part
+        // of the ID.
         false => stored.user.clone().filter(|_| !id.contains('/')),
     };
     IdScope::Exclusive {

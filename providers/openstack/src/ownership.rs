@@ -52,8 +52,9 @@ pub(crate) async fn objection(
         let reason = || format!("its `{field}` differs, so it is another object with the same id");
         return Ok((was.trim() != is.trim()).then(reason));
     }
-    // An import cannot retag an object that is not modifiable, so also accept the tag that was last
-    // reported.
+    // The ownership tag may name either this instance, or the owner that this instance last saw on
+    // the object. The second case covers an imported object that cannot be modified, and therefore
+    // keeps its previous owner's tag.
     let reported_owner = owner(descriptor, reported);
     Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
@@ -65,10 +66,11 @@ pub(crate) async fn objection(
     })
 }
 
-/// Fails if another instance has imported `object` since this instance last reported the object.
+/// Fails if `object` has a new ownership tag, which means that another instance has imported the
+/// object.
 ///
-/// An update would revert the new owner's changes. The update would also report the new owner's
-/// tag, after which [`objection`] would allow a delete.
+/// An update would revert the new owner's changes. The update would also store the new owner's tag
+/// as the last reported tag, and [`objection`] would then allow this instance to delete the object.
 pub(crate) fn require_not_imported(
     call: &Call<'_>,
     descriptor: &TypeDescriptor,
@@ -77,7 +79,9 @@ pub(crate) fn require_not_imported(
 ) -> Result<(), Failure> {
     let reported = last_reported(prior).and_then(|it| owner(descriptor, it));
     let is_other = |owner: &&str| *owner != call.ctx.instance_id && Some(*owner) != reported;
-    // An interrupted restore leaves a volume with the tag of the backup's volume.
+    // Tolerate another instance's ownership tag on a volume that is restored from a backup. Cinder
+    // copies the tag from the volume that was backed up, and an interrupted call may not have
+    // corrected the tag yet.
     let is_set = |name| properties.get(name).is_some_and(|it| *it != "");
     let may_be_restored = descriptor.collection.service == Service::Volume
         && (is_set("backup_id") || is_set("restore"));
@@ -94,9 +98,10 @@ pub(crate) fn require_not_imported(
 
 fn is_generated(descriptor: &TypeDescriptor, id: &str) -> bool {
     match descriptor.collection.service {
-        // The ID is a URL that ends with a UUID.
+        // A Barbican ID is a URL that ends with a generated UUID.
         Service::KeyManager => true,
-        // Users choose the names of containers, even if a name looks like a UUID.
+        // A Swift container's ID is its name. Users choose that name, so never treat the ID as
+        // generated, even if it looks like a UUID.
         Service::ObjectStore => false,
         _ => id.split(':').all(is_uuid),
     }

@@ -96,7 +96,8 @@ impl OpenStackProvider {
     /// Applies defaults and aliases to `given`, and drops the engine's `suspended` flag.
     fn normalized(&self, type_name: &str, given: &Values) -> Values {
         let mut properties = self.types.complete(type_name, given);
-        // The catalog lists only Heat's properties, and drops all others.
+        // Add `restore` back. `complete` dropped the property, because `types.json` lists only
+        // Heat's properties.
         if let Some(request) = given.get(restore::PROPERTY).filter(|it| it.is_object()) {
             properties.insert(restore::PROPERTY.to_owned(), request.clone());
         }
@@ -173,7 +174,9 @@ impl Provider for OpenStackProvider {
             return Ok(Plan::create());
         };
         let (kind, schema) = self.kind(request.type_name)?;
-        // Only Keystone can determine whether a changed configuration selects another location.
+        // The stack's cloud configuration has changed. Log in to find out whether the new values
+        // really select a different project or region, which requires a replacement. Only Keystone
+        // can resolve the values.
         if DeclaredChange::between(schema, prior.private, request.config).is_any() {
             let ctx = planning_context(request.config);
             let operation = self.begin(&ctx, request.type_name, prior).await?;
@@ -260,8 +263,8 @@ impl Provider for OpenStackProvider {
             ApplyRequest::Delete { prior, .. } => {
                 operation.require_same_location().await?;
                 if operation.is_foreign().await? {
-                    // Return `Deleted` instead of `Gone`, because the engine would discard the
-                    // warning for `Gone`.
+                    // The object belongs to another owner, so leave it in place. Return `Deleted`,
+                    // because with `Gone` the engine would discard the warning from `is_foreign`.
                     return Ok(Applied::Deleted);
                 }
                 let before = complete(prior);
@@ -337,8 +340,8 @@ impl Provider for OpenStackProvider {
     }
 
     fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
-        // There is no risk: every object can be found by its tag, its name or the objects it links,
-        // and an ambiguous match is an error.
+        // Adoption cannot create a duplicate: every object can be found by its tag, its name or the
+        // objects it links, and an ambiguous match is an error.
         None
     }
 
@@ -379,8 +382,9 @@ impl Provider for OpenStackProvider {
     ) -> Result<(), Failure> {
         let operation = self.begin(ctx, request.type_name, request.predecessor);
         let operation = operation.await?;
-        // Skip the handover if the resource moves to another location. The session belongs to the
-        // new location, where names resolve to different objects.
+        // Do not transfer ports or addresses if the replacement is in another cloud, region or
+        // project. The session is connected to the new location, where the old properties' names
+        // would resolve to different objects.
         if operation.declared_move().await?.is_some() {
             return Ok(());
         }

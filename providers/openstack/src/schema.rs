@@ -52,8 +52,9 @@ const CREATE_FIRST_TYPES: [&str; 4] = [
 #[derive(Clone, Default, Deserialize)]
 #[serde(default)]
 struct TypeEntry {
-    /// The entry whose properties and attributes this entry inherits. An entry with a name in
-    /// parentheses serves only as a base.
+    /// Name of the `types.json` entry from which this type inherits properties and attributes. An
+    /// entry whose name is in parentheses is not a resource type, and exists only to be inherited
+    /// from.
     base: Option<String>,
     properties: BTreeMap<String, Property>,
     attributes: BTreeMap<String, String>,
@@ -231,8 +232,8 @@ fn properties(known: &BTreeMap<String, Property>) -> Vec<PropertySchema> {
         if let Some(newer) = &property.stands_for {
             converted.description = format!("Deprecated alias of `{newer}`.");
         }
-        // A required property may be set through its alias, so `validate` checks it instead of the
-        // schema.
+        // A required property may be set under its deprecated alias instead. Mark such a property
+        // as optional in the schema, and let `validate` check both names.
         converted.required = property.required && !newer.contains(&name);
         converted.default = property.default.clone();
         converted.null = property.null.clone();

@@ -103,7 +103,9 @@ impl HostRecord {
             if displaced == expected {
                 return Ok(());
             }
-            // The exchange displaced a concurrent write. Swap the newer record back in.
+            // The swap displaced unexpected content, so another writer has replaced the record in
+            // the meantime. That newer record is now in the temporary file. Swap the two files
+            // again to put it back.
             expected = std::mem::replace(&mut installed, displaced);
         }
     }

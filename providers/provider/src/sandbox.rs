@@ -1,8 +1,9 @@
-//! The identity and credentials with which providers work for a namespace.
+//! Defines the sandbox: the Unix user, environment and secrets with which a namespace's provider
+//! calls run.
 //!
 //! A provider gets the sandbox of the running call from [`Sandbox::current`]. The sandbox is a
-//! task-local value, because `plan` and `validate` have no call context. A new task or thread does
-//! not inherit the sandbox, so pass a clone explicitly.
+//! task-local value, because `plan` and `validate` have no call context that could carry it. A new
+//! task or thread does not inherit the sandbox, so pass a clone explicitly.
 //!
 //! This module knows nothing about how policies and secrets are stored.
 
@@ -28,8 +29,11 @@ pub use process::ProcessSandbox;
 pub use user::UnixUser;
 pub(crate) use user::{as_member, is_switched};
 
-/// Marks the HTTP requests that a member sends for a namespace with a policy. The socket belongs to
-/// the member's user, so a member that receives such a request must not trust the socket's owner.
+/// The header that a member adds to HTTP requests made on behalf of a namespace with a policy.
+///
+/// Such a request may target a member's own API. The client socket is owned by the member's Unix
+/// user, not by the namespace. A member that sees this header must therefore not authenticate the
+/// request by the socket's owner.
 pub const SANDBOX_HEADER: &str = "anneal-sandbox";
 
 /// Maximum size of a file that [`Sandbox::read_file`] loads for an isolated namespace. Such files
@@ -60,12 +64,16 @@ pub struct SandboxSettings {
     pub host_dir: PathBuf,
 }
 
-/// The identity with which a program ran, unless that was the member's own. Stored with objects,
-/// because a program with another identity may be unable to see them.
+/// The user and environment with which a sandboxed program ran. Not recorded for programs that ran
+/// with the member's own user and environment.
+///
+/// The identity is stored with each object, because a later program that runs under another
+/// identity may be unable to see the object.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum RunIdentity {
-    /// The member's user, without the member's environment.
+    /// The program ran as the member's own Unix user, but did not inherit the member's environment
+    /// variables.
     CleanEnvironment,
     User {
         uid: u32,
@@ -112,7 +120,8 @@ impl Sandbox {
         self.0.as_ref().map(|shared| &shared.settings)
     }
 
-    /// Returns the namespace, or `None` for the default sandbox.
+    /// Returns the name of the namespace. Returns `None` for the default sandbox, which is used by
+    /// namespaces that have neither a policy nor secrets.
     pub fn namespace(&self) -> Option<&str> {
         self.settings().map(|it| it.namespace.as_str())
     }
@@ -127,19 +136,22 @@ impl Sandbox {
         self.settings().is_some_and(|it| it.user.is_some())
     }
 
-    /// Returns whether calls may open files with the member's own permissions. A namespace with a
-    /// Unix user never may.
+    /// Returns whether calls may open files with the member's own permissions. Always `false` if
+    /// the namespace has its own Unix user.
     pub fn allows_host_access(&self) -> bool {
         !self.has_user() && self.settings().is_none_or(|it| !it.deny_host_access)
     }
 
-    /// Returns whether the policy's rule `host-access` is `deny`, with or without a Unix user.
+    /// Returns `true` if the namespace's policy sets `host-access` to `deny`. Unlike
+    /// `allows_host_access`, the result does not depend on whether the namespace has its own Unix
+    /// user.
     pub fn is_confined(&self) -> bool {
         self.settings().is_some_and(|it| it.deny_host_access)
     }
 
-    /// Returns whether calls see the member's environment variables and cloud credentials. Under a
-    /// policy, the namespace's secrets replace them.
+    /// Returns whether provider calls see the member's environment variables and cloud credentials.
+    /// This requires host access. A namespace that has both a policy and secrets uses its secrets
+    /// instead of the member's environment.
     pub fn inherits_environment(&self) -> bool {
         self.allows_host_access() && (!self.has_policy() || self.secrets().is_empty())
     }
@@ -172,8 +184,11 @@ impl Sandbox {
         }
     }
 
-    /// Returns the identity of the namespace's programs. If the user is invalid, no program runs
-    /// and the result is irrelevant.
+    /// Returns the user and the kind of environment with which the namespace's programs run.
+    /// Returns `None` if they run with the member's own user and environment.
+    ///
+    /// A failure to resolve the namespace's user is ignored here, because no program can start with
+    /// that user anyway.
     pub(crate) fn identity(&self) -> Option<RunIdentity> {
         match self.user() {
             Ok(Some(&UnixUser { uid, gid, .. })) => Some(RunIdentity::User { uid, gid }),
@@ -227,7 +242,9 @@ impl Sandbox {
         }
     }
 
-    /// Reads a small file that a stack names. See [`open_file`](Self::open_file).
+    /// Reads a file whose path comes from a stack, with the permissions described at
+    /// [`open_file`](Self::open_file). Without host access, fails if the file exceeds
+    /// `FILE_MAX_BYTES`.
     pub fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
         if self.allows_host_access() {
             return fs::read(path);
@@ -241,20 +258,25 @@ impl Sandbox {
         }
     }
 
-    /// Adds [`SANDBOX_HEADER`] to the final headers of a request, if the namespace has a policy.
+    /// Adds [`SANDBOX_HEADER`] to an outgoing HTTP request if the namespace has a policy. The
+    /// header keeps a member that receives the request from authenticating it as the member's own
+    /// Unix user. Call this method after all other headers are set.
     pub fn mark_request(&self, headers: &mut HeaderMap) {
         if !self.has_policy() {
             return;
         }
-        // `Connection` can make the client drop the mark, and false framing can hide a second,
-        // unmarked request in the body.
+        // Remove the headers that could be used to evade the sandbox header. `Connection` can make
+        // the HTTP client drop that header. A false `Transfer-Encoding` or `Content-Length` can
+        // smuggle a second request, without the header, in the body.
         headers.remove(CONNECTION);
         headers.remove(TRANSFER_ENCODING);
         if headers
             .remove(CONTENT_LENGTH)
             .is_some_and(|length| length == "0")
         {
-            // The client computes any other length, and sends no body for this one.
+            // Put `Content-Length: 0` back. That value cannot smuggle a second request, because the
+            // HTTP client then sends no body. In all other cases, the client computes the length
+            // itself.
             headers.insert(CONTENT_LENGTH, 0.into());
         }
         headers.insert(SANDBOX_HEADER, HeaderValue::from_static("1"));

@@ -14,7 +14,8 @@ use crate::supervisor::{Lifetime, PluginProcess, StartError, StartProblem, comma
 
 /// How long a plugin may take to complete its handshake. Matches Terraform's plugin library.
 const START_TIMEOUT: Duration = Duration::from_secs(60);
-/// Maximum length of the temporary directory's path. A socket path has at most 107 bytes.
+/// Maximum path length of the temporary directory that holds plugin sockets. If the path is longer,
+/// `/tmp` is used instead, because a Unix socket path is limited to 107 bytes.
 const TEMP_DIR_MAX_BYTES: usize = 64;
 
 /// A plugin process that cannot outlive this process, even if this process is killed.
@@ -48,7 +49,8 @@ impl ChildPlugin {
             directory: sandbox.map(|_| directory.to_owned()),
             is_sandboxed: sandbox.is_some(),
         };
-        // The connection outlives the socket file, so the directory is removed on return.
+        // The socket's directory is removed when this function returns. An established connection
+        // keeps working without the socket file.
         let sockets = socket_dir(sandbox.is_some()).map_err(|error| {
             let message = format!("provider {name}: cannot create a temporary directory: {error}");
             StartError::new(StartProblem::Supervisor, message)
@@ -64,7 +66,8 @@ impl ChildPlugin {
         Ok(Self { process, client })
     }
 
-    /// Returns the client. Idempotency keys have no effect without a supervisor.
+    /// Returns the gRPC client for the plugin. Calls are not deduplicated by idempotency key,
+    /// because a plugin supervisor does that and this plugin has none.
     pub fn client(&self) -> &Client {
         &self.client
     }
@@ -91,7 +94,8 @@ impl ChildPlugin {
 /// Creates a directory that only this user can access, because the socket is not authenticated.
 fn socket_dir(is_sandboxed: bool) -> std::io::Result<tempfile::TempDir> {
     use std::os::unix::fs::PermissionsExt as _;
-    // The member's own temporary directory may be closed to the user of a namespace.
+    // A sandboxed plugin uses `/tmp`, because the namespace's user may have no access to the
+    // member's temporary directory.
     let parent = (!is_sandboxed)
         .then(std::env::temp_dir)
         .filter(|dir| dir.is_absolute() && dir.as_os_str().len() <= TEMP_DIR_MAX_BYTES);

@@ -1,7 +1,8 @@
 //! Data sources: read-only queries about objects that are managed elsewhere.
 //!
-//! A create or update stores the result of the query. A read only returns the current result, so
-//! the release of a newer image, for example, does not affect servers until the next submission.
+//! A create or update runs the query and stores the result. A read returns the current result
+//! without storing it. For example, when a newer image is released, the servers that use an image
+//! query do not change until the stack is submitted again.
 
 use std::sync::Arc;
 
@@ -57,7 +58,8 @@ impl DataSource<'_> {
         }
     }
 
-    /// Repeats the last query. Reports the stored result if the last query is not known.
+    /// Runs the data source's query again with the last applied properties. If those properties are
+    /// not available, reports the stored attributes instead.
     pub(crate) async fn read(&self, prior: Prior<'_>) -> Result<Observed, Failure> {
         let object = match prior.properties {
             Some(properties) => self.query(properties).await?,
@@ -66,8 +68,9 @@ impl DataSource<'_> {
         Ok(Observed::present(object, Vec::new()))
     }
 
-    /// Reports the stored result after a lost call. A lost update counts as not applied, so that
-    /// the query is repeated.
+    /// Probes a data source after a lost call, by reporting its stored attributes without running
+    /// the query. A lost update is reported as not applied, so that the engine repeats the update
+    /// and thereby the query.
     pub(crate) fn probe(&self, request: ReadRequest<'_>) -> Observed {
         let attributes = request.prior.attributes.cloned().unwrap_or_default();
         Observed::Present(Box::new(Found {

@@ -1,9 +1,12 @@
-//! Decides when provisioners run and what their failure means. [`Provisioners`] runs them.
+//! Decides when provisioners run and how their failures are handled. [`Provisioners`] runs them.
 //!
-//! A failed creation-time provisioner must leave the object tainted without being retried. The
-//! engine replaces an object whose create failed, so the failure is reported as an unknown outcome
-//! instead. The probe that follows records the object with a guard that blocks every update, until
-//! an applied plan replaces the object. An interrupted provisioner takes the same path.
+//! If a creation-time provisioner fails or is interrupted, the object must stay tainted until the
+//! user applies a plan that replaces the object. This module cannot report a failed create, because
+//! the engine would then replace the object automatically.
+//!
+//! The create reports an unknown outcome instead, so the engine probes the object. The probe adds a
+//! `ReplaceGuard` to the object's stored state, and that marker makes every update fail until the
+//! object is replaced.
 
 mod journal;
 
@@ -22,7 +25,9 @@ use crate::stored::{ReplaceGuard, StoredObject};
 use journal::Progress;
 pub(crate) use journal::remove_unneeded;
 
-/// The [`ReplaceGuard::request`] that matches every request.
+/// The wildcard value of [`ReplaceGuard::request`]. A guard normally blocks an object's automatic
+/// replacement only until the configuration or the provider changes. A guard with this value stays
+/// in force after such changes.
 const EVERY_REQUEST: &str = "*";
 
 /// The point in an object's lifecycle at which a provisioner runs.
@@ -64,7 +69,8 @@ pub trait Provisioners: Send + Sync {
     async fn run(&self, ctx: &CallContext, request: ProvisionRequest<'_>) -> Result<(), String>;
 }
 
-/// The provisioners of one resource that run at the same point.
+/// Either the creation-time or the destroy-time provisioners of a resource, together with the
+/// runner that executes them.
 pub(crate) struct Provisioning<'a> {
     runner: &'a dyn Provisioners,
     when: ProvisionWhen,
@@ -91,8 +97,8 @@ impl<'a> Provisioning<'a> {
         }))
     }
 
-    /// Returns the provisioners to run before a delete. A tainted object has none, and neither has
-    /// an object whose block no longer declares any.
+    /// Returns the provisioners to run before a delete. Returns `None` if the object is tainted, or
+    /// if its `resource` block no longer declares a destroy-time provisioner.
     pub(crate) fn for_delete(
         runner: Option<&'a Arc<dyn Provisioners>>,
         ctx: &CallContext,
@@ -137,7 +143,8 @@ impl<'a> Provisioning<'a> {
         let ended = result
             .clone()
             .map_or_else(Progress::Failed, |()| Progress::Succeeded);
-        // Without this record, a probe treats the provisioners as interrupted, which is safe.
+        // Record how the provisioners ended. A failed write is only logged: the journal then still
+        // says "started", so a later probe treats the provisioners as interrupted.
         if let Err(error) = journal::write(ctx, ended).await {
             tracing::warn!(%error, "failed to record the result of the provisioners");
         }
@@ -158,9 +165,10 @@ impl<'a> Provisioning<'a> {
 
 /// The status of the creation-time provisioners of a create whose result was lost.
 pub(crate) enum LostProvisioning {
-    /// The resource has no such provisioners, or they succeeded.
+    /// The resource has no creation-time provisioners, or all of them succeeded.
     Complete,
-    /// The provisioners never started, or it is unknown whether the resource has any.
+    /// No creation-time provisioner was started. Also used if Anneal no longer knows whether the
+    /// resource has provisioners.
     NotStarted,
     /// The provisioners failed or may have been interrupted, for the given reason.
     Failed(String),
@@ -188,7 +196,8 @@ impl LostProvisioning {
         Ok(match selected.transpose()?.flatten() {
             None => Self::Complete,
             Some(_) if ctx.host_bound => Self::NotStarted,
-            // The call ran on another host, whose journal is not available.
+            // The create ran on another host, whose progress record cannot be read from here.
+            // Assume that the provisioners were interrupted.
             Some(_) => interrupted(),
         })
     }
@@ -200,7 +209,8 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
         return Ok(());
     };
     let stored = StoredObject::from_private(&found.made.private)?;
-    // If the create itself failed, no provisioner has run, so the engine may retry.
+    // Skip an object that is already tainted: its create failed before any provisioner ran. The
+    // engine may retry such a create, so the object must not get a `ReplaceGuard`.
     if let Some(mut stored) = stored.filter(|it| !it.is_tainted) {
         let request = EVERY_REQUEST.to_owned();
         (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));
@@ -210,7 +220,8 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
     Ok(())
 }
 
-/// Fails if the object was tainted by [`taint`].
+/// Rejects an update of an object whose creation-time provisioners failed or were interrupted.
+/// [`taint`] marks such objects, and the user must replace them.
 pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
     let guard = StoredObject::from_private(prior.private)?.and_then(|stored| stored.guard);
     match guard.filter(|guard| guard.request == EVERY_REQUEST) {
@@ -222,8 +233,9 @@ pub(crate) fn check_updatable(prior: Prior<'_>) -> Result<(), Failure> {
     }
 }
 
-/// Returns the address of the block for a resource name, in which `/` ends a module and keys contain
-/// no quotes.
+/// Converts a resource name to the address of its `resource` block, by removing instance keys and
+/// replacing the module separator `/` with a dot. For example, `module.a[0]/aws_vpc.b["x"]` becomes
+/// `module.a.aws_vpc.b`. Assumes that no key contains an embedded quote.
 fn block_of(name: &str) -> String {
     let mut block = String::new();
     let (mut in_key, mut in_string) = (false, false);

@@ -20,16 +20,18 @@ pub(crate) struct StoredObject {
     /// Whether the object must be replaced because its create failed partway.
     #[prost(bool, tag = "4")]
     pub(crate) is_tainted: bool,
-    /// The idempotency key of the call that produced this state. When the record is later loaded,
-    /// the key identifies a response that has been persisted and can be acknowledged.
+    /// The idempotency key of the call that produced this state. Loading this record later proves
+    /// that the call's result was persisted. The engine then uses the key to let the plugin
+    /// supervisor discard its copy of the response.
     #[prost(string, tag = "5")]
     pub(crate) key: String,
-    /// The provider's [`Realm`](crate::realm::Realm) when this record was written. Empty if
-    /// unknown.
+    /// The [`Realm`](crate::realm::Realm) (region, project or account) that the provider targeted
+    /// when this record was written. Empty if unknown.
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
-    /// The object's alternative state, assuming that its last update took effect despite returning
-    /// an error. Same format as `state`. Empty if the outcome of that update is known.
+    /// The state that the object has if its last update took effect despite returning an error.
+    /// `state`, which has the same format, assumes that the update did not. Empty if the outcome of
+    /// the last update is known.
     #[prost(string, tag = "7")]
     pub(crate) unconfirmed: String,
     /// Set after a failure, to prevent automatic retries from replacing the object.
@@ -43,12 +45,13 @@ pub(crate) struct StoredObject {
     pub(crate) identity_schema_version: i64,
 }
 
-/// Prevents an object from being replaced until the configuration or the provider differs from that
-/// of the failed request.
+/// Blocks the replacement of an object after a failed call. The block is lifted when the resource's
+/// configuration or the provider changes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplaceGuard {
-    /// The digest of the provider's executable and the resource's configuration, or `*` after a
-    /// failed provisioner.
+    /// A digest of the provider's executable and the resource's configuration at the time of the
+    /// failure. Replacement is blocked only while this digest is unchanged. After a failed
+    /// provisioner, the value is `*`, which matches any digest.
     #[prost(string, tag = "1")]
     pub(crate) request: String,
     /// The failure, as it is reported to the operator.

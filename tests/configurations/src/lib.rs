@@ -16,10 +16,11 @@ use tempfile::TempDir;
 /// The name of the root module's directory.
 pub const ROOT: &str = "app";
 
-/// A root module in a temporary directory, with its own host directory and provider mirror.
+/// A test fixture: a Terraform root module in a temporary directory, with its own host directory
+/// and provider mirror.
 ///
-/// The mirror holds the test provider as `hashicorp/rehearsal` 1.0.0, so no module needs
-/// `required_providers`.
+/// The mirror holds the test provider as `hashicorp/rehearsal` 1.0.0. `hashicorp` is the default
+/// namespace, so modules need no `required_providers` block.
 pub struct Project {
     /// The backend of the test provider.
     pub cloud: Cloud,
@@ -182,7 +183,7 @@ impl Project {
         self.json(&["output", "-json", name])
     }
 
-    /// Returns how often each method of the test provider was called since the last call.
+    /// Returns how often each method of the test provider was called, and resets the counts.
     pub fn take_calls(&self) -> BTreeMap<String, usize> {
         let log = fs::read_to_string(self.path("../calls")).unwrap_or_default();
         self.write("../calls", "");

@@ -1,4 +1,8 @@
-//! The rules for updates that follow other updates in a chunk, stated in terms of rows alone.
+//! The rules for updates that are assigned in a batch. The simulation's reference model computes
+//! these rules from the stored rows alone, in order to check the state machine.
+//!
+//! A *chunk* is a batch of actions that an engine runs in dependency order without contacting the
+//! leader. A *follower* is an update that is not the first step of its chunk.
 
 use anneal_statemachine::command::{ActionResult, Input};
 use anneal_statemachine::digest::fingerprint;
@@ -9,14 +13,16 @@ use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
 use crate::invariants::{Violation, violated};
 use crate::reference::ReferenceModel;
 
-/// Returns whether the instance's assignment is an update that is not the first step of its chunk.
+/// Returns whether the instance is assigned an update that follows other actions in a chunk, a
+/// batch of actions that an engine runs in dependency order.
 pub fn is_follower(row: &InstanceRow) -> bool {
     row.assignment.as_ref().is_some_and(|it| {
         it.action == Action::Update && it.chunk.is_some_and(|(_, position)| position > 0)
     })
 }
 
-/// Returns whether the steps that depend on a step with this result may start.
+/// Returns whether `result` counts as a success within a chunk (a batch of dependent actions), so
+/// that the engine may start the actions that depend on this action.
 pub fn is_success(action: Action, result: &ActionResult) -> bool {
     match result {
         ActionResult::Done(done) => {
@@ -27,7 +33,12 @@ pub fn is_success(action: Action, result: &ActionResult) -> bool {
     }
 }
 
-/// Returns why an engine must decline a follower that would use `inputs`, as a coverage label.
+/// Checks whether an engine may run an update that is a later step of a chunk, now that the earlier
+/// steps have produced `inputs`.
+///
+/// Returns a reason to decline if the inputs differ from those that the assignment expects, or have
+/// already been applied. Returns `None` if the update may run. The reason also serves as a label in
+/// the coverage statistics.
 pub fn decline_reason(
     model: &ReferenceModel,
     row: &InstanceRow,
@@ -42,7 +53,9 @@ pub fn decline_reason(
     }
 }
 
-/// Checks a follower that the last entry has assigned.
+/// Checks that the last log entry was allowed to assign the update of instance `id` behind other
+/// actions in a chunk (a batch that an engine runs in dependency order). `before` and `after` are
+/// the states around that entry.
 pub fn check_follower(
     before: &ReferenceModel,
     after: &ReferenceModel,

@@ -1,7 +1,8 @@
-//! Plans and applies Terraform configurations during a run.
+//! Clients that plan and apply Terraform configurations during a chaos run.
 //!
-//! These stacks have their own namespace and their own simulated cloud, because the other checkers
-//! model only templates. Each client tracks the contents that its stack may have.
+//! The main checkers understand only stacks declared by templates, so the Terraform stacks use a
+//! separate namespace and a separate simulated cloud. An apply can have an unknown outcome, so each
+//! client keeps a list of the contents that its stack could have.
 
 use std::{
     fmt::Write as _,
@@ -32,21 +33,22 @@ use crate::{
 /// The namespace of the stacks.
 pub(super) const NAMESPACE: &str = "configurations";
 
-/// The stack that uses its working directory, and therefore runs on one host.
+/// Name of the stack whose configuration uses `path.cwd`, which pins the stack to a single host.
 const PINNED: &str = "pinned";
 const STACKS: [&str; 2] = ["anywhere", PINNED];
 
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// Under bounded load, a client applies only once per this many grants from the pacer, because an
-/// apply plans twice.
+/// How many operations of a client's quota one Terraform apply costs, in runs that have quotas. An
+/// apply is more expensive than an ordinary write because the plan is computed twice.
 const GRANTS_PER_WRITE: u32 = 3;
 
-/// The duration of each call to the cloud, in milliseconds, so that faults interrupt calls.
+/// How long the cloud takes to handle each call, in milliseconds. The delay gives injected faults a
+/// chance to interrupt a call.
 const CALL_MS: u64 = 100;
 
-/// The cloud of the configurations, and the history of each stack.
+/// The simulated cloud that the Terraform configurations manage, and the history of each stack.
 pub(super) struct ConfigurationTarget {
     cloud: CloudProcess,
     histories: Vec<Arc<Mutex<History>>>,
@@ -57,8 +59,8 @@ pub(super) struct ConfigurationTarget {
 #[derive(Clone, Debug)]
 struct History {
     stack: &'static str,
-    /// The content of the last acknowledged change, followed by the contents of later changes
-    /// with an unknown outcome. A destroy has no content.
+    /// The contents that the stack may have: that of the last acknowledged change, then those of
+    /// later changes with an unknown outcome. A destroy is represented by empty content.
     possible: Vec<Content>,
     acknowledged: usize,
 }
@@ -123,7 +125,7 @@ fn request(content: &Content, stack: &str, url: &str) -> ConfigurationRequest {
     request
 }
 
-/// The only client of a stack.
+/// A client that applies random configurations to a stack, and is that stack's only writer.
 struct Applier {
     client: Client,
     url: String,
@@ -156,13 +158,15 @@ impl Applier {
         }
     }
 
-    /// Does not wait for convergence, so that later plans meet unfinished actions.
+    /// Plans and applies `content`. Does not wait for convergence, so that the next plan can run
+    /// while actions are still in progress.
     async fn apply(&self, content: Content) {
         let request = request(&content, self.edit(|it| it.stack), &self.url);
         let Ok(plan) = self.client.plan_configuration(&request).await else {
             return;
         };
-        // Record the content first, because the caller may drop this future.
+        // Record `content` as a possible state of the stack before sending the request. The caller
+        // may drop this future while the request is in flight.
         self.edit(|it| it.possible.push(content.clone()));
         let id = RequestId::fresh();
         let reply = self.client.apply_configuration(&id, &request, &plan).await;
@@ -171,7 +175,9 @@ impl Applier {
                 history.possible = vec![content];
                 history.acknowledged += 1;
             }
-            // A destroy may be rejected after its first revision has removed all resources.
+            // A stale plan is rejected without any effect, so `content` is no longer a possible
+            // state. Keep it for a destroy (empty content), which may be rejected after it has
+            // already removed all resources.
             Err(error) if is_stale(&error) && !content.is_empty() => drop(history.possible.pop()),
             Ok(_) | Err(_) => {}
         });
@@ -245,7 +251,8 @@ impl Run {
         let findings = diff_against_declared(stack, actual, &possible);
         self.report_violations("configuration", findings);
 
-        // Clients ignore failed plans, so plan a deleted stack too: planning must work by now.
+        // The clients ignore planning errors during the run, so verify here that planning works
+        // again. If the stack was destroyed, plan a random configuration instead.
         let mut contents = history.possible.iter();
         let applied = contents.rfind(|it| !it.is_empty() && expected_objects(it) == *actual);
         let content = applied.cloned();

@@ -51,7 +51,8 @@ impl Run {
             for client in clients {
                 client.await.map_err(|e| format!("a client failed: {e}"))?;
             }
-            // Wait for the writers before dropping the pacer, because dropping it aborts them.
+            // The writers of shared stacks also use `pacer`. Wait for them here, because dropping
+            // `pacer` would abort their requests.
             self.await_writers().await?;
         }
         Ok(())
@@ -111,7 +112,7 @@ impl Run {
         Ok(())
     }
 
-    /// Adds the consent that the clients' operations gave to the evidence.
+    /// Records which deletions each client operation permitted, for the consent checker.
     fn record_client_consent(&mut self) {
         let (now_us, now_ns) = (now_us(), now_ns());
         let wall_us =

@@ -127,8 +127,9 @@ impl Run {
                 (history.stack.clone(), possible.unwrap_or_default())
             };
             let actual = exists.get(&stack).cloned().unwrap_or_default();
-            // The inventory does not reveal an object's protocol, so several contents may match.
-            // Resubmit only if the match is unique.
+            // Work out the stack's current content by comparing each candidate with the objects in
+            // the cloud. Candidates that differ only in an object's `CloudProtocol` look the same
+            // in the cloud, so skip the stack unless exactly one matches.
             let fit = possible
                 .into_iter()
                 .flatten()

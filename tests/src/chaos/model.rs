@@ -19,7 +19,8 @@ use crate::checker::{StackSummary, linear::Model};
 pub(super) enum Stack {
     /// The stack does not exist.
     Absent {
-        /// The id of the previous stack with this name, if any client saw that id.
+        /// The highest id that clients saw for earlier, now deleted stacks with this name, or 0 if
+        /// they saw none. A new stack with this name must get a higher id.
         previous_id: u64,
     },
     /// The stack exists.
@@ -32,7 +33,8 @@ pub(super) struct LiveStack {
     /// The stack id, or 0 if a request with an unknown outcome created the stack and no client has
     /// seen the id yet.
     id: u64,
-    /// The id of the previous stack with this name.
+    /// The highest id that clients saw for earlier stacks with this name. This stack's id must be
+    /// higher.
     previous_id: u64,
     paused: bool,
     /// Whether deletion has started. The stack can then disappear at any time.
@@ -151,8 +153,8 @@ impl LiveStack {
             StackRequest::Up(content) => self.declared(content),
             StackRequest::Patch(_) if self.deleting => return None,
             StackRequest::Patch(patch) => self.declared(&patch.apply_to(self.content())?),
-            // Use the model's own record of the target revision, not the content that the client
-            // expected.
+            // A rollback request also carries the content that the client expects to restore.
+            // Ignore that content, and look up revision `to` in the model.
             StackRequest::Rollback { to, .. }
                 if *to == self.revisions.revision() && !self.deleting =>
             {
@@ -172,9 +174,9 @@ impl LiveStack {
         base.is_some_and(|base| base != self.revisions.revision())
     }
 
-    /// Returns whether the request may be rejected with `reason` in this state. The reason need not
-    /// be the only one that applies. Returns `None` if the reason does not depend on the stack's
-    /// state.
+    /// Returns whether `reason` is a valid reason to reject the request in this state. Other
+    /// reasons may be valid too. Returns `None` if the model cannot judge `reason` because it is
+    /// unrelated to the stack's state.
     fn may_reject(&self, request: &StackRequest, base: Option<u64>, reason: &str) -> Option<bool> {
         Some(match reason {
             // An `up` also fails with `stack_exists` if it loses a race with another request.

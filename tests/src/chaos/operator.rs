@@ -13,20 +13,24 @@ use crate::{
 /// Maximum number of actions that the API accepts in an approval.
 const MAX_APPROVED_ACTIONS: usize = 1_000;
 
-/// Part of the error for an adopted object that would have to be replaced. Provider errors share a
-/// single code, so the harness reads the advice in the message, as an operator does.
+/// Text by which the harness recognizes the error that an adopted object needs replacement. All
+/// provider errors have the same code, so the harness looks for the command that the error message
+/// recommends.
 const MARK_ADVICE: &str = "anneal resource mark";
 
-/// Text that precedes the comma-separated ids in the error for an ambiguous adoption.
+/// Text that precedes the comma-separated object ids in the error that Anneal reports when a
+/// resource could adopt several objects.
 const CANDIDATES_PREFIX: &str = "several objects from lost clusters: ";
 
-/// Selects the problems that the operator may resolve.
+/// Whether the cluster is recovering from a disaster, which determines the problems that the
+/// simulated operator may fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
-    /// No cluster was lost, so Anneal must determine the state of every object without help. The
-    /// operator only approves held actions and retries failures.
+    /// Normal operation, as opposed to disaster recovery. The operator only approves actions and
+    /// retries failures. Anneal must work out by itself which objects exist.
     Routine,
-    /// The cluster was recovered, so the operator also resolves interrupted creates and adoptions.
+    /// The cluster was destroyed and bootstrapped again. The operator also decides whether
+    /// interrupted creates left an object, and helps resources adopt existing objects.
     AfterDisaster,
 }
 
@@ -35,7 +39,8 @@ pub enum Situation {
 pub struct Intervention {
     /// The name of the resource.
     pub resource: String,
-    /// `retry`, `mark`, `import`, `resolve`, or `approve` followed by the held action.
+    /// The kind of request: `retry`, `mark`, `import` or `resolve`. An approval also names the
+    /// action, as in `approve replace`.
     pub kind: String,
     /// The deletion that the request permits, if any.
     pub consent: Option<Consent>,
@@ -55,10 +60,11 @@ pub struct Operator<'a> {
 }
 
 impl Operator<'_> {
-    /// Approves the stack's held actions, and takes at most one step for each blocked resource.
+    /// Approves the stack's actions that wait for approval, then tries at most one fix, such as a
+    /// retry, on each blocked resource.
     ///
-    /// Each step is chosen from a single listing. A retry clears the error that explains what the
-    /// resource needs, so a retry must never precede the search for that error.
+    /// The fix depends on the resource's error, and a retry clears that error. All resources are
+    /// therefore listed once, before any fix is tried.
     pub async fn attend(&self, stack: &v1::Stack) -> Vec<Intervention> {
         let mut interventions = self.approve(stack).await;
         let has_hold = stack.counts.is_some_and(|counts| counts.on_hold > 0);
@@ -76,7 +82,8 @@ impl Operator<'_> {
 
     /// Approves the stack's held actions.
     pub async fn approve(&self, stack: &v1::Stack) -> Vec<Intervention> {
-        // Released members lack the RPCs below, and never report a held action.
+        // Return early if no action is waiting for approval. Members of the previous release always
+        // report zero, so they never receive the RPCs below, which they do not implement.
         if stack.held == 0 {
             return Vec::new();
         }
@@ -131,11 +138,11 @@ impl Operator<'_> {
         reply.is_ok().then(|| intervention("retry", None))
     }
 
-    /// Resolves an instance whose state the cluster cannot determine, and returns whether the
-    /// cluster accepted a resolution.
+    /// If the resource has an instance in the `unknown` state, tells the cluster whether its object
+    /// exists. Returns whether the cluster accepted such a request.
     ///
-    /// Instances in a known state are skipped. Reporting such an instance as absent after a failed
-    /// deletion would abandon its object.
+    /// Instances in other states are skipped. For example, declaring an instance absent after its
+    /// deletion failed would leak the object.
     async fn resolve(&self, name: &ResourceName, resource: &v1::Resource) -> bool {
         let deposed = resource.deposed.iter();
         let deposed = deposed.map(|deposed| (deposed.instance, &deposed.observed));
@@ -148,8 +155,9 @@ impl Operator<'_> {
         false
     }
 
-    /// Reports the newest object with the resource's name that no other instance owns, or else that
-    /// the instance has no object. The cluster rejects the report unless the instance is on hold.
+    /// Tells the cluster which object belongs to `instance`. Tries the objects with the resource's
+    /// name, newest first, skipping those that another instance owns. If none is left, reports the
+    /// instance as absent. The cluster rejects these requests unless the instance is on hold.
     async fn resolve_instance(&self, name: &ResourceName, instance: u64) -> bool {
         let Ok(mut objects) = self.cloud.inventory().await else {
             return false;
@@ -171,8 +179,9 @@ impl Operator<'_> {
             match reply.await {
                 Err(Error::Refused(refusal) | Error::AlreadyExists(refusal))
                     if refusal.reason == "physical_id_held" => {}
-                // After any other error the object may belong to this instance, so reporting the
-                // instance as absent could create a duplicate.
+                // Try the next object only if another instance owns this one. After any other
+                // error, stop: the object may belong to this instance, and declaring the instance
+                // absent could create a duplicate.
                 reply => return reply.is_ok(),
             }
         }
@@ -202,7 +211,7 @@ fn object_consent(
     }
 }
 
-/// Returns the first object that the error for an ambiguous adoption offers.
+/// Returns the first object id from an error message that lists several candidates for adoption.
 fn first_candidate(reason: &str) -> Option<&str> {
     let (_, ids) = reason.split_once(CANDIDATES_PREFIX)?;
     ids.split(',').next()

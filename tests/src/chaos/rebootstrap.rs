@@ -66,13 +66,14 @@ impl Run {
         let occupied = self.occupied_resources().await?;
         let desired = self.desired_stacks(&before);
         self.resubmit_and_adopt(&desired).await?;
-        // Disable cloud faults, so that every object can be read before the cluster resumes. An
-        // unreadable object may have been deleted, which would leave its dependents with dangling
-        // references.
+        // Turn off cloud faults, so that the paused cluster can refresh every object. If a read
+        // failed, the cluster could miss that the object is gone, and give its dependents dangling
+        // references after resuming.
         self.cloud.set_behaviour(&Behaviour::reliable()).await?;
         self.command(&["cluster", "resume", "--preview"]).await?;
-        // If many objects have vanished, the cluster keeps their ids until the operator approves
-        // their recreation. Resuming first would pass these ids to new dependents.
+        // Approve before resuming the cluster. If many objects have vanished, the cluster keeps
+        // their stale ids until the operator approves recreating them. Resuming first would pass
+        // those ids to new dependents.
         self.approve_all().await.map_err(Failure::Product)?;
         let journal = self.cloud.journal()?;
         let premature = effects_while_paused(&journal, rebootstrap.at_us, now_us());
@@ -161,11 +162,12 @@ impl Run {
         Ok(found)
     }
 
-    /// Returns the resources that may have an object according to the recovered state. The cluster
-    /// does not search for objects to adopt for these resources.
+    /// Returns the resources for which the recovered state records an object that exists or may
+    /// exist. The new cluster does not try to adopt another object for these resources.
     ///
-    /// The cloud's journal cannot identify all of them: a create that was in flight may never have
-    /// reached the cloud, and the calls of a Terraform provider carry no token.
+    /// The cloud's journal cannot provide this list, so the cluster is queried. An interrupted
+    /// create may never have reached the cloud. Also, calls from Terraform providers carry no
+    /// fencing token, so they cannot be matched to log entries.
     async fn occupied_resources(&self) -> Result<ResourceNames, Failure> {
         let mut occupied = ResourceNames::new();
         for stack in self.all_stacks() {
@@ -248,8 +250,9 @@ impl Run {
         Ok(())
     }
 
-    /// Checks that each desired object exists exactly once. Leftover objects that the new cluster
-    /// could not have known about are deleted directly from the cloud.
+    /// Checks that each desired object exists exactly once after disaster recovery. An object that
+    /// belongs to no stack is a violation, unless the new cluster could not have known about the
+    /// object. Either way, the object is deleted directly from the cloud.
     async fn check_recovery(
         &mut self,
         desired: &DesiredStacks,

@@ -79,7 +79,7 @@ pub(super) struct Run {
     pub(super) cluster: Cluster,
     pub(super) cloud: CloudProcess,
     pub(super) outside: CloudConfig,
-    /// Must be dropped after the members.
+    /// The directory with the Terraform provider plugins. Must be dropped after the members.
     pub(super) plugins: Plugins,
     pub(super) openstack: OpenStackTarget,
     pub(super) configurations: ConfigurationTarget,
@@ -92,7 +92,8 @@ pub(super) struct Run {
     pub(super) injected: Vec<InjectedFault>,
     /// The stacks about which a provider is currently lying.
     pub(super) witnesses: Vec<Witness>,
-    /// Number of actions that were still held when their witness stack was retired, by action.
+    /// Number of actions, by kind, that were still waiting for approval when the harness cleaned up
+    /// `witnesses`, the stacks about which a provider reported false state.
     pub(super) witness_holds: BTreeMap<String, u64>,
     /// Tasks that track the interrupted actions of lost members.
     watches: Vec<JoinHandle<Loss>>,
@@ -109,7 +110,7 @@ pub(super) struct Run {
     /// Number of the operator's requests other than retries, by kind.
     pub(super) interventions: BTreeMap<String, u64>,
     pub(super) resubmitted: u64,
-    /// When faults were turned off.
+    /// The time at which fault injection ended.
     pub(super) faults_off: Instant,
     pub(super) began: Instant,
 }
@@ -230,7 +231,7 @@ impl Run {
         })
     }
 
-    /// Returns the cloud's behaviour during the fault phase.
+    /// Returns the fault injection settings that the simulated cloud uses while faults are enabled.
     pub(super) fn faulty_behaviour(&self) -> Behaviour {
         let bad = Behaviour::faulty(self.settings.seed);
         match self.settings.careless {
@@ -252,7 +253,8 @@ impl Run {
             Some(_) => self
                 .histories
                 .push(Arc::new(Mutex::new(StackHistory::new(LARGE)))),
-            // The released build supports neither configurations nor all OpenStack types.
+            // Start the OpenStack and Terraform clients only if no member runs the previous
+            // release. That release lacks Terraform configurations and some OpenStack types.
             None => {
                 tasks.extend(self.load_openstack(pacer)?);
                 tasks.extend(self.load_configurations(pacer)?);
@@ -279,8 +281,9 @@ impl Run {
         self.violation.push(message.to_owned());
     }
 
-    /// Keeps the current fault active for `duration`, or until the run is stopped. Grants the
-    /// clients operations for both the fault and the recovery that follows.
+    /// Keeps the current fault active for `duration`, or until the run is stopped. Refills the
+    /// clients' operation quotas, so that they send requests during both the fault and the
+    /// recovery.
     pub(super) async fn hold(&self, duration: Duration) {
         self.grant_load();
         self.stop.hold(duration).await;
@@ -324,7 +327,8 @@ impl Run {
         }
     }
 
-    /// Waits for all tracking tasks to finish.
+    /// Waits for the tasks that measure recovery after the loss of a member, and stores their
+    /// results in `losses`.
     pub(super) async fn await_loss_tracking(&mut self) -> Result<(), String> {
         for watched in std::mem::take(&mut self.watches) {
             let loss = watched
@@ -387,7 +391,8 @@ impl Run {
                 Err(error) => Err(error),
             };
             match status {
-                // A member that has just started does not know yet how far behind it is.
+                // Check the applied index as well as `healthy`, because a member that has just
+                // started does not know yet how far behind it is.
                 Ok(status) if status.healthy && status.applied_index + MAX_LAG_ENTRIES >= end => {}
                 other => return Some(format!("member {n}: {other:?}")),
             }

@@ -84,8 +84,8 @@ fn restore_warns_about_certificates_and_revokes_them_on_request() {
     let revoking = [&key[..], &["--revoke-certificates"]].concat();
     restore(&mut cluster, "revoked", &revoking);
     wait_for_whoami(&admin, "issued before the cluster was restored");
-    // Certificate timestamps have a resolution of one second, so a certificate issued in the same
-    // second as the restore is also rejected.
+    // Retry until a new certificate is accepted. Certificate timestamps have a resolution of one
+    // second, so a certificate issued in the same second as the restore is still rejected.
     let variables = cluster.credentials().expect("certificates").variables();
     let (_, certificate) = &variables[1];
     let name = std::path::Path::new(certificate).file_stem();
@@ -110,8 +110,8 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
         let overrides = json!({"body": body, "find": {"path": "?tag={instance}"}});
         service.resource("tagged", name, overrides)
     };
-    // Create an object that looks like `twin` but is owned by another resource. `twin` must not
-    // adopt it.
+    // Let another stack create an object with the name `twin`. The resource `twin` must not adopt
+    // that object later, because its ownership tag differs.
     let file = write_template(&cluster, "old", &json!({"first": tagged("twin")}));
     anneal.ok(&["up", "old", "-f", &file]);
     let resources = json!({

@@ -127,7 +127,8 @@ pub(super) async fn existing_stack_name(
 }
 
 async fn stack_exists(ctx: &CliContext, client: &Client, name: &str) -> Outcome<bool> {
-    // A path such as `sites/web.yaml` is not a valid stack name.
+    // `name` may be a path such as `sites/web.yaml`. No stack can have an invalid name, so skip the
+    // request.
     if check_name("stack name", name).is_err() {
         return Ok(false);
     }
@@ -210,7 +211,8 @@ pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
     Ok(name)
 }
 
-/// Describes the part of the path `file` that [`default_stack_name`] uses.
+/// Describes, for messages, where [`default_stack_name`] gets the stack name: the directory for
+/// `anneal.yaml`, and otherwise the file itself.
 pub(super) fn name_origin(file: &Path) -> String {
     match file.ends_with(DEFAULT_TEMPLATE) {
         true => format!("the directory of {}", file.display()),

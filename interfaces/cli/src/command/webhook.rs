@@ -18,7 +18,8 @@ use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{Out, note, text};
 
-/// Bounds the read of an endless input. Members reject far shorter URLs and keys.
+/// Maximum number of bytes read for a URL or signing key, in case the input never ends. The
+/// members' own limits are far lower, so a truncated value is rejected.
 const MAX_INPUT_BYTES: u64 = 64 * 1024;
 
 /// Subcommands of `anneal webhook`.
@@ -123,7 +124,8 @@ impl Add {
             Some(path) => read_input(path)?,
             None => self.url.unwrap_or_default(),
         };
-        // The client generates the key, so that no response ever contains a key.
+        // Generate the signing key here instead of on the server, so that the API never has to
+        // return a secret key.
         let signing_key = match &self.signing_key_file {
             Some(path) => read_input(path)?,
             None => format!("whsec_{}", STANDARD.encode(rand::random::<[u8; 32]>())),

@@ -40,7 +40,8 @@ struct PendingDocument {
     text: Text,
     /// The directory against which the document's paths are resolved.
     base: PathBuf,
-    /// The `base` directory, in the form used to prefix the submitted file names.
+    /// The prefix for the names under which this document's includes are submitted. For example, if
+    /// `lib/a.yaml` includes `b.yaml`, the file is submitted as `lib/b.yaml`.
     folder: String,
     /// Canonical paths of the templates in the include chain, ending with this document.
     chain: Vec<PathBuf>,
@@ -59,7 +60,8 @@ impl<'l> IncludedFiles<'l> {
 
     /// Reads all files that `text` includes, resolving paths against `base`.
     pub(super) fn read_all(&mut self, text: &Text, base: &Path) {
-        // Breadth-first, so that each file is found at its smallest depth.
+        // Traverse the includes breadth-first. A file that is included in several places is then
+        // first reached by its shortest chain, and that depth counts against `MAX_DEPTH`.
         let mut queue = VecDeque::from([PendingDocument {
             text: text.clone(),
             base: base.to_owned(),
@@ -105,7 +107,8 @@ impl<'l> IncludedFiles<'l> {
                     None => message,
                 },
             },
-            // The name may not refer to a template file at all, so leave the error to the compiler.
+            // The name only looks like the path of a nested template, and may not be a file at all.
+            // Leave any error to the compiler.
             Err(_) if file.is_template => return None,
             Ok(None) => format!("the file {} is larger than {limit} bytes", path.display()),
             Err(_) if is_remote(&file.path) => format!(

@@ -26,7 +26,8 @@ const CHANGE_CATEGORIES: [&str; 5] = ["unchanged", "updated", "replaced", "added
 /// The planned resources of a root stack and its nested stacks.
 struct Preview {
     resources: Vec<v1::PreviewResource>,
-    /// The attributes of each resource type, with null values.
+    /// For each resource type, an object that maps the type's attribute names to null. A preview
+    /// has no attribute values.
     attributes: BTreeMap<String, JsonObject>,
 }
 
@@ -99,10 +100,12 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
         .filter(|resource| with_nested || !resource.name.contains('/'));
     for resource in visible {
         let list = match &*resource.action {
-            // Heat has no category for uncertain changes, and assumes that an unresolved value
-            // differs.
+            // Report a possible replacement as a replacement. Heat has no category for uncertain
+            // changes, and assumes that a value that is not yet known will change.
             _ if resource.may_be_replaced => "replaced",
-            // An ordinary resource takes the place of a nested stack, whose contents are deleted.
+            // The update turns a nested stack into an ordinary resource of the same name. The plan
+            // lists a create, but the nested stack's resources are also deleted, so report a
+            // replacement.
             "create" if !resource.nests && parents.contains(&*resource.name) => "replaced",
             "create" => "added",
             "update" | "take_back" => "updated",
@@ -152,7 +155,8 @@ async fn fetch_preview(
     ))
 }
 
-/// Returns the attributes of a resource type with null values, if the member has its schema.
+/// Returns an object that maps each attribute name of a resource type to null, for use in a
+/// preview. Returns `None` if the type's schema is unavailable.
 async fn null_attributes(call: &Call, type_name: &str) -> Option<JsonObject> {
     let request = v1::ProvidersRequest {
         r#type: type_name.to_owned(),
@@ -179,7 +183,8 @@ fn render_resource(
     let parent = resource.name.rsplit_once('/').map(|(parent, _)| parent);
     if root.uid == NO_ID {
         NO_ID.clone_into(&mut stack.uid);
-        // A nested stack that does not exist yet has no unique suffix.
+        // Build the nested stack's name without the usual unique suffix, because the stack does not
+        // exist yet.
         if let Some(parent) = parent {
             stack_name = format!("{}-{}", root.name, parent.replace('/', "-"));
         }

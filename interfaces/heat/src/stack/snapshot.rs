@@ -28,7 +28,8 @@ pub(crate) async fn list(call: Call) -> ApiResult {
     wrapped_response("snapshots", snapshots)
 }
 
-/// Renders a snapshot together with the export of its revision.
+/// Renders a snapshot as JSON, including an export of the stack at the revision that the snapshot
+/// saved.
 async fn render_with_data(
     call: &Call,
     stack: &HeatStack,
@@ -45,8 +46,8 @@ async fn render_with_data(
     Ok(render_snapshot(snapshot, &state, &reason, export))
 }
 
-/// If the last action on `stack` was a snapshot, sets the stack's state to that of the snapshot and
-/// returns the status reason.
+/// If the last action on `stack` was a snapshot, overwrites `stack.state` with the progress of
+/// saving the snapshot's data, and returns the status reason. Returns `None` otherwise.
 pub(super) async fn show_progress(
     call: &Call,
     stack: &mut HeatStack,
@@ -75,7 +76,8 @@ pub(crate) async fn take(call: Call) -> ApiResult {
     let stack = call.root_stack().await?;
     let mut request = snapshot_request(&stack, name);
     let id = request.request_id.clone();
-    // Start the copies first, so that a snapshot is never recorded without its data stack.
+    // Create the hidden stack that holds the volume backups and server images first, so that a
+    // recorded snapshot never refers to a stack that was not created.
     request.has_data = snapshot_data::save(&call, &stack, &id).await?;
     if let Err(status) = call.member.stacks().take_snapshot(request).await {
         let error = ApiError::from(status);
@@ -122,8 +124,11 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
     empty_response(StatusCode::NO_CONTENT)
 }
 
-/// Deletes a snapshot of a stack that is being deleted. The record is deleted first, because the
-/// stack's deletion may fail, and would then leave a snapshot without its data.
+/// Deletes a snapshot of a stack that is being deleted.
+///
+/// The snapshot's record is deleted before its volume backups and server images. Relying on the
+/// stack's deletion to remove the record is not enough: if that deletion failed, the stack would
+/// list a snapshot whose data is gone.
 pub(super) async fn delete_with_stack(
     call: &Call,
     stack: &HeatStack,
@@ -134,7 +139,8 @@ pub(super) async fn delete_with_stack(
         Err(status) if !matches!(status.code(), Code::NotFound | Code::InvalidArgument) => {
             Err(status.into())
         }
-        // The record may already be gone, together with the stack.
+        // Delete the volume backups and server images even if the snapshot was not found. Deleting
+        // the stack may already have removed the snapshot's record.
         _ => snapshot_data::delete(call, id).await,
     }
 }

@@ -29,11 +29,12 @@ const LOST_REASON: &str = "The stack that held the snapshot's backups and images
 /// Describes how the data of a resource type is saved and restored.
 struct SavedType {
     source: &'static str,
-    /// The type of the copy.
+    /// The resource type that stores the copied data: a volume backup or a server image.
     copy: &'static str,
-    /// The property of the copy that holds the id of the source.
+    /// The property of the backup or image that identifies the volume or server to copy.
     source_property: &'static str,
-    /// The key of the copy's id in Heat's `resource_data`.
+    /// The key in an exported resource's `resource_data` under which Heat stores the id of the
+    /// volume backup or server image.
     data_key: &'static str,
 }
 
@@ -55,11 +56,12 @@ fn data_stack_name(snapshot: &str) -> String {
     format!("snapshot-{snapshot}")
 }
 
-/// The data of a snapshot.
+/// The volume backups and server images of a snapshot, which are stored as the resources of a
+/// hidden stack.
 pub(super) enum SnapshotData {
-    /// The snapshot holds only a definition.
+    /// The snapshot saved only the stack's definition, without volume backups or server images.
     None,
-    /// The snapshot had a data stack, which has been deleted or abandoned.
+    /// The hidden stack that held the snapshot's backups and images has been deleted or abandoned.
     Lost,
     Stack(Box<HeatStack>),
 }
@@ -91,7 +93,8 @@ impl SnapshotData {
     }
 }
 
-/// Returns the data stack of a snapshot, if that stack exists.
+/// Returns the data stack of `snapshot`, if any. A data stack is a hidden stack whose resources are
+/// the snapshot's volume backups and server images.
 async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError> {
     let reference = v1::StackRef {
         namespace: call.project.clone(),
@@ -109,7 +112,7 @@ async fn find(call: &Call, snapshot: &str) -> Result<Option<HeatStack>, ApiError
     }
 }
 
-/// Lists the top-level resources of `stack` that have one of `types` and an object.
+/// Lists the top-level resources of `stack` that have a physical id and whose type is in `types`.
 async fn objects(
     call: &Call,
     stack: &HeatStack,
@@ -160,7 +163,8 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
         },
         "tags": [HIDDEN_TAG, DATA_TAG],
     });
-    // The copies must be created in the same cloud as their sources.
+    // Reuse the stack's provider settings, so that the backups and images are created in the same
+    // cloud as the volumes and servers.
     if template["providers"].is_object() {
         for section in ["providers", "parameters", "conditions"] {
             if let Some(content) = template.get(section) {
@@ -179,12 +183,13 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
     Ok(true)
 }
 
-/// Returns the definition of the copy of `source`, or `None` if `source` has no data to save.
+/// Returns the template resource that saves the data of `source` for a snapshot: a backup for a
+/// volume, or an image for a server. Returns `None` if `source` has no data to save.
 fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     let mut saved_types = SAVED_TYPES.into_iter();
     let saved = saved_types.find(|saved| saved.source == source.r#type)?;
-    // A restore must not overwrite an object that the stack does not own. A server without an
-    // image keeps its data on volumes.
+    // Skip external resources, because a restore must not overwrite an object that the stack does
+    // not own. Also skip servers that have no image, because their data is on volumes.
     let boots_from_volume =
         saved.source == SERVER.source && declared["properties"]["image"].is_null();
     if !declared.is_object() || !declared["external_id"].is_null() || boots_from_volume {
@@ -193,7 +198,8 @@ fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     let mut copy = json!({
         "type": saved.copy,
         "properties": { saved.source_property: source.physical_id },
-        // A repair would copy today's data under the date of the snapshot.
+        // Never repair drift. Recreating a lost backup or image would save the current data, not
+        // the data from the time of the snapshot.
         "drift": "report",
         "timeout": COPY_TIMEOUT,
     });
@@ -203,7 +209,7 @@ fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     Some(copy)
 }
 
-/// Returns the finished copies in a data stack.
+/// Returns the finished volume backups and server images in a snapshot's hidden data stack.
 async fn copies(
     call: &Call,
     data: &HeatStack,
@@ -216,7 +222,8 @@ async fn copies(
     Ok(with_type.collect())
 }
 
-/// Adds the ids of the copies in `data` to the `resource_data` of an export.
+/// Adds the ids of a snapshot's volume backups and server images to the `resource_data` of the
+/// matching resources in `export`. `data` is the hidden stack that holds the backups and images.
 pub(super) async fn annotate(
     call: &Call,
     data: &HeatStack,
@@ -230,7 +237,9 @@ pub(super) async fn annotate(
     Ok(())
 }
 
-/// Updates `stack` to the snapshot's revision, with its volumes and servers restored from `data`.
+/// Restores a snapshot: updates `stack` to the saved revision, and restores the data of its volumes
+/// and servers. `data` is the hidden stack that holds the snapshot's volume backups and server
+/// images.
 pub(super) async fn restore(
     call: &Call,
     stack: &HeatStack,
@@ -245,7 +254,8 @@ pub(super) async fn restore(
         let Some(declared) = export["template"]["resources"].get_mut(&copy.name) else {
             continue;
         };
-        // The other properties stay as they are, so that the user's template still matches.
+        // Request the restore by adding a `restore` property that names the backup or image. Leave
+        // the other properties as the user's template declares them.
         let mut properties = into_object(declared["properties"].take());
         let restore = json!({ "from": copy.physical_id, "request": request.as_str() });
         properties.insert("restore".to_owned(), restore);
@@ -254,13 +264,16 @@ pub(super) async fn restore(
         let Some(object) = existing.iter().find(|object| object.name == copy.name) else {
             continue;
         };
-        // An ignored property would restore nothing, and Cinder cannot overwrite a volume that is
-        // attached. Both cases need a new object.
+        // Two cases require replacing the object instead of restoring it in place. First,
+        // `ignore_changes` may cover all properties, so that the new `restore` property would be
+        // ignored. Second, a volume with dependents may be attached, and Cinder cannot overwrite an
+        // attached volume.
         let is_ignored =
             !(declared["ignore_changes"].is_null() || declared["ignore_changes"].is_array());
         let may_be_attached = saved.source == VOLUME.source && !object.required_by.is_empty();
         if is_ignored || may_be_attached {
-            // Keep the current data until the copy has been restored.
+            // Create the new object first, so that the current data survives until the restore has
+            // succeeded.
             declared["replacement_policy"] = "create_first".into();
             replace.push(copy.name);
         }

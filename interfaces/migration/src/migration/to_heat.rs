@@ -29,7 +29,9 @@ impl Migration<'_> {
             let is_kept = |it: &v1::Stack| {
                 Some(it.id) == abandoned && it.action != "delete" && it.status != "deleting"
             };
-            // If Anneal never began to abandon the stack, the backup may be outdated.
+            // An earlier migration was interrupted and left a backup of the stack's export. Resume
+            // from that backup only if Anneal has begun to abandon the stack. Otherwise the stack
+            // may have changed since the backup, so start over.
             if !stack.as_ref().is_some_and(is_kept) {
                 return Ok(Plan::interrupted(name, backup));
             }
@@ -116,7 +118,8 @@ impl Migration<'_> {
             ));
         }
         anneal_heat::to_heat_format(&mut export);
-        // Heat deletes the implicit ports of a server only if the resource data lists them.
+        // List the ports that were created for each server's `networks` in its `resource_data`.
+        // Otherwise, Heat would not delete these ports with the server.
         for server in objects_mut(&mut export, |it| it == "OS::Nova::Server") {
             let tagged = self.heat.0.implicit_ports(physical_id(server)).await;
             let mut tagged = tagged.map_err(|message| Error::Cloud {
@@ -164,7 +167,9 @@ impl Migration<'_> {
         }
     }
 
-    /// Lets Heat adopt a stack that Anneal has abandoned or is abandoning.
+    /// Finishes a migration to Heat: waits until Anneal has abandoned the stack, and then adopts
+    /// the stack in Heat. If Heat's adoption fails, returns the stack to Anneal and reports an
+    /// error.
     pub(super) async fn finish_export(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
         if backup.state.direction == Direction::ToHeat {
             self.wait_until_released(name, backup).await?;
@@ -198,7 +203,8 @@ impl Migration<'_> {
         ))
     }
 
-    /// Adopts the stack in Heat and waits for the result. Returns the reason if Heat fails.
+    /// Asks Heat to adopt the stack, and waits for the result. Returns `None` on success, or
+    /// `Some(reason)` if Heat rejects or fails the adoption.
     async fn adopt_in_heat(
         &self,
         name: &str,
@@ -210,7 +216,9 @@ impl Migration<'_> {
             (None, Some(found)) if found.stack_status.starts_with("CREATE_") => {
                 return Ok(Some("another stack has taken the name".to_owned()));
             }
-            // The stack may be an adoption whose response was lost, and that was updated since.
+            // Heat has a stack with this name, but with a different template. The stack may be
+            // unrelated. Or an earlier run of this migration created the stack but lost the
+            // response, and the stack was updated afterwards. Let the operator decide.
             (None, Some(_)) => {
                 return Err(Error::refused(
                     format!("Heat has a stack named {name} that may manage the objects"),
@@ -231,7 +239,8 @@ impl Migration<'_> {
         let is_done = |it: &HeatStack| it.stack_status != "ADOPT_IN_PROGRESS";
         match self.heat.wait(name, &id, is_done).await? {
             Some(it) if it.stack_status == "ADOPT_FAILED" => Ok(Some(it.reason().to_owned())),
-            // Any other status means that Heat has been managing the stack since the adoption.
+            // Treat every other status as success, not only `ADOPT_COMPLETE`. Heat may already have
+            // run another action on the adopted stack.
             Some(_) => Ok(None),
             None => Err(Error::refused(
                 format!("{name} was removed from Heat before the move had finished"),
@@ -240,7 +249,9 @@ impl Migration<'_> {
         }
     }
 
-    /// Returns whether `stack` is the result of an adoption whose response was lost.
+    /// Returns whether an earlier run of this migration created the Heat stack `stack`, with the
+    /// response to its adoption request lost. Decides by comparing templates. Fails if the
+    /// templates match but the stack's last action is not an adoption.
     async fn is_own_adoption(&self, stack: &HeatStack, backup: &Backup) -> Result<bool, Error> {
         let template = self.heat.part(&stack.stack_name, &stack.id, "template");
         let is_same_template = template.await? == backup.export["template"];
@@ -257,8 +268,9 @@ impl Migration<'_> {
     }
 }
 
-/// Builds the request that adopts an export. Heat reads only the template, the parameters and the
-/// resources from the export itself.
+/// Builds the request with which Heat adopts an export. The environment, files and tags are
+/// separate fields, because Heat reads only the template, parameters and resources from
+/// `adopt_stack_data`.
 fn adoption_request(name: &str, export: &Value) -> Value {
     let mut environment = export["environment"]
         .as_object()

@@ -38,8 +38,9 @@ fn object_ids(export: &Value) -> Vec<String> {
     ids.collect()
 }
 
-/// Creates the objects of a recorded stack in the cloud, and gives the stack to the fake Heat.
-/// Returns the export and the outputs, with the ids of the new objects.
+/// Recreates a stack from an export that was recorded from real Heat: creates the objects in the
+/// fake cloud, and adds the stack to the fake Heat. Returns the export and the outputs, updated
+/// with the ids of the new objects.
 async fn create_in_heat(fixture: &Fixture, name: &str) -> (Value, Value) {
     let (export, outputs) = recorded(name);
     let stack = StackName::new(name);
@@ -54,7 +55,8 @@ async fn create_in_heat(fixture: &Fixture, name: &str) -> (Value, Value) {
     for (path, content) in export["files"].as_object().unwrap() {
         (up.files).push(Text::new(path, content.as_str().unwrap().to_owned()));
     }
-    // Another cluster creates the objects, because Heat's objects have no tags of this cluster.
+    // Create the objects with a separate cluster. Like objects that Heat created, they must not
+    // carry the ownership tags of the cluster under test.
     let creator = Fixture::start().await;
     creator.converge(&up, &SubmitOptions::default()).await;
     let created = object_ids(&creator.exported(name).await);
@@ -64,7 +66,8 @@ async fn create_in_heat(fixture: &Fixture, name: &str) -> (Value, Value) {
     let mut text = json!([export, outputs]).to_string();
     assert_eq!(object_ids(&export).len(), created.len());
     for (old, new) in object_ids(&export).iter().zip(&created) {
-        // The way back depends on ids in the format that real Heat uses.
+        // Check that the exported ids have the same format as those recorded from real Heat. Moving
+        // a stack back to Heat depends on that format.
         assert_eq!(uuid.replace_all(old, "ID"), uuid.replace_all(new, "ID"));
         for (old, new) in uuid.find_iter(old).zip(uuid.find_iter(new)) {
             text = text.replace(old.as_str(), new.as_str());
@@ -84,7 +87,8 @@ fn writes(cloud: &FakeOpenStack, start: usize) -> Vec<String> {
         .collect()
 }
 
-/// Imports a stack, and checks that the preview writes nothing and the import only tags.
+/// Imports a stack. Asserts that the preview does not change the cloud, and that the import writes
+/// only ownership tags.
 async fn import_unchanged(fixture: &Fixture, cloud: &FakeOpenStack, name: &str) {
     let start = cloud.journal().len();
     let plan = fixture.migration().await.plan_import(name).await.unwrap();
@@ -99,7 +103,8 @@ async fn import_unchanged(fixture: &Fixture, cloud: &FakeOpenStack, name: &str) 
     }
 }
 
-/// Returns the number of objects that stacks can create.
+/// Counts the objects in the fake cloud, excluding security group rules and objects named
+/// `default`.
 fn object_count(cloud: &FakeOpenStack) -> usize {
     let inventory = cloud.inventory();
     let kinds = inventory.as_object().unwrap().iter();
@@ -118,7 +123,8 @@ async fn nested_stacks_and_deployments_move_with_tags_as_the_only_writes() {
     let deployment = json!({ "output_values": { "result": "ready" } });
     fixture.heat.state().objects.insert(path, deployment);
 
-    // The frontend servers have agents, but no deployments yet.
+    // The warning must also name the frontend servers, which run an agent but have no deployments
+    // yet.
     let plan = fixture.migration().await.plan_import("shop").await.unwrap();
     let warning = plan.warnings.iter().find(|it| it.contains("polling Heat"));
     let (servers, _) = warning.unwrap().split_once(':').unwrap();
@@ -225,7 +231,8 @@ async fn preview_blocks_a_stack_whose_objects_would_change() {
     let plan = migration.plan_import("web-server").await.unwrap();
     migration.apply(plan).await.unwrap();
     drop(migration);
-    // Heat has a second stack that claims the same objects.
+    // Add a second Heat stack with the same objects. Importing that stack must fail, because an
+    // Anneal stack now owns the objects.
     fixture.heat.add("copy", &export);
     let error = fixture.import("copy").await.unwrap_err().to_string();
     assert!(error.contains("already owns"), "{error}");

@@ -22,7 +22,8 @@ pub(super) struct Limits {
     entries: u64,
 }
 
-/// Public modules take a few megabytes. The margin is for modules that ship programs.
+/// Limits on an unpacked module archive. Public modules need only a few megabytes, but the limits
+/// leave room for modules that bundle executables.
 pub(super) const LIMITS: Limits = Limits {
     bytes: 512 << 20,
     entries: 50_000,
@@ -114,7 +115,8 @@ impl Writer<'_> {
     }
 
     fn tar(&mut self, stream: impl Read) -> io::Result<()> {
-        // The stream is limited as well, because the library reads long names into memory.
+        // Limit the size of the whole stream, not only of the unpacked files, because the `tar`
+        // crate reads long entry names into memory.
         let limit = self.limits.bytes + self.limits.entries * TAR_OVERHEAD_BYTES;
         for entry in tar::Archive::new(stream.take(limit)).entries()? {
             let mut entry = entry?;
@@ -132,7 +134,9 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Counts an entry, creates its parent directories and returns its path.
+    /// Returns the path to which the archive entry `name` is unpacked, and creates the parent
+    /// directories. Fails if the archive has too many entries, or if `name` escapes the
+    /// destination.
     fn place(&mut self, name: &Path) -> io::Result<PathBuf> {
         self.entries += 1;
         if self.entries > self.limits.entries {
@@ -160,8 +164,10 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Accepts a target that first ascends within the archive and then only descends. A later
-    /// `..` could follow another link and ascend from an unknown place.
+    /// Queues a symbolic link for creation, and fails if the link could lead out of the archive.
+    ///
+    /// `..` is allowed only at the start of the target. In `a/../b`, `a` could be another link, so
+    /// the destination cannot be checked from the path alone.
     fn link(&mut self, name: &Path, target: &Path) -> io::Result<()> {
         let path = self.place(name)?;
         let is_name = |component: &Component<'_>| matches!(component, Component::Normal(_));
@@ -183,7 +189,7 @@ mod tests {
 
     use super::*;
 
-    /// Unpacks entries of a name, a type, and the contents or the link target.
+    /// Builds an archive from `(name, type, contents or link target)` entries and unpacks it.
     fn unpacked(entries: &[(&str, EntryType, &str)]) -> io::Result<tempfile::TempDir> {
         let directory = tempfile::tempdir()?;
         let archive = directory.path().join("archive");

@@ -20,7 +20,8 @@ use super::{
     source::{ModuleSource, Package, clean_path},
 };
 
-/// Maximum number of sources in a chain of pages that each point to another source.
+/// Maximum number of redirections to follow when an HTTP module source responds with the address of
+/// another source.
 const REDIRECTIONS_MAX: usize = 5;
 
 pub(super) struct Fetcher {
@@ -34,7 +35,8 @@ pub(super) struct Fetcher {
     installed: BTreeMap<String, (PathBuf, String)>,
 }
 
-/// Formats an error of the HTTP client. Advice about installing providers does not apply here.
+/// Formats an error of the HTTP client. Omits any advice about installing providers, which does not
+/// apply to modules.
 fn describe(error: Error) -> String {
     match error.advice().contains("anneal provider") {
         true => error.message().to_owned(),
@@ -82,8 +84,11 @@ impl Fetcher {
         Ok((version, remote_source(&location.map_err(describe)?)?))
     }
 
-    /// Creates `to` with the contents of a package, and returns the subdirectory that the source
-    /// and any redirections select. `destination` is the place that `to` will be moved to.
+    /// Fetches a package into the new directory `to`, and returns the module's subdirectory within
+    /// the package, as selected by the source address and any redirections.
+    ///
+    /// The caller later moves `to` to `destination`. Further fetches of the same package copy the
+    /// files from `destination` instead of downloading them.
     pub(super) fn fetch(
         &mut self,
         source: &ModuleSource,
@@ -103,7 +108,8 @@ impl Fetcher {
         Ok(subdirectory)
     }
 
-    /// Stops copying from `destination`, because the installation there has failed.
+    /// Forgets the package at `destination` after a failed installation, so that later fetches do
+    /// not copy from that directory.
     pub(super) fn forget(&mut self, destination: &Path) {
         self.installed.retain(|_, (path, _)| path != destination);
     }
@@ -199,7 +205,8 @@ impl ArchiveUrl {
         if sha256.as_ref().is_some_and(|sum| sum.len() != 64) {
             return Err("only checksums of the form `sha256:DIGEST` are supported".to_owned());
         }
-        // The other parameters keep their encoding, because a signature may cover them.
+        // Remove `archive` and `checksum` from the query without decoding the other parameters.
+        // Re-encoding those could invalidate a signed URL.
         let pairs = url.query().unwrap_or_default().split('&');
         let kept: Vec<&str> = pairs
             .filter(|pair| !pair.starts_with("archive=") && !pair.starts_with("checksum="))

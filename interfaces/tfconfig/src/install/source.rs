@@ -150,7 +150,8 @@ fn registry_package(address: &str) -> Option<Package> {
     })
 }
 
-/// Returns the package, and the directory that a shorthand address names within the package.
+/// Parses a remote module source into the package to download and a subdirectory. The subdirectory
+/// comes from shorthand forms such as `github.com/OWNER/NAME/DIRECTORY`.
 fn remote_package(address: &str) -> Result<(Package, String), String> {
     let forced = address.split_once("::");
     let forced = forced.filter(|(kind, _)| kind.chars().all(|c| c.is_ascii_alphanumeric()));
@@ -206,7 +207,7 @@ fn scp_repository(address: &str) -> Option<(Package, String)> {
         return None;
     }
     let mut url = Url::parse(&format!("ssh://{login}/{}", path.trim_start_matches('/'))).ok()?;
-    // OpenTofu sorts and encodes the query in this form only.
+    // Sort and re-encode the query to match OpenTofu, which does so only for scp-style addresses.
     let mut options: Vec<_> = url.query_pairs().into_owned().collect();
     options.sort();
     if !options.is_empty() {

@@ -13,7 +13,7 @@ use super::ignore::Rules;
 /// The first bytes of a plan file of any format.
 pub const SAVED_PLAN_MAGIC: &str = "anneal-plan ";
 
-/// Maximum size of an upload, which every plan and every apply repeats.
+/// Maximum total size of an upload. The files are uploaded again for every plan and every apply.
 const MAX_BYTES: u64 = 256 << 20;
 /// Maximum number of files. A member accepts 10,000 documents, including the plan and the state.
 const MAX_FILES: usize = 9_990;
@@ -22,7 +22,8 @@ const IGNORE_FILE: &str = ".terraformignore";
 const IGNORE_HINT: &str =
     "List the files that the configuration does not need in .terraformignore.";
 
-/// A Terraform plan is a zip archive whose first entry has this name, at this offset.
+/// The signature that identifies a Terraform plan file, and its byte offset. A plan file is a zip
+/// archive whose first entry is named `tfplan`.
 const TERRAFORM_PLAN_ENTRY: (&[u8], usize) = (b"tfplan", 30);
 
 /// The files found so far.
@@ -74,7 +75,8 @@ impl<'a> Selection<'a> {
         self.walk(directory, &mut Vec::new(), &mut Vec::new())
     }
 
-    /// `names` is the path from the first of the `levels` to `directory`.
+    /// Adds the files below `directory` recursively. `levels` holds the enclosing directories of
+    /// the walk, and `names` is the path from the outermost of them to `directory`.
     fn walk(
         &mut self,
         directory: &str,
@@ -84,7 +86,8 @@ impl<'a> Selection<'a> {
         let path = self.top.join(directory);
         let failed = |error| unreadable(&path, &error);
         let canonical = path.canonicalize().map_err(failed)?;
-        // A link to a parent directory adds no files.
+        // A symbolic link has led back to a directory that is already being walked. Stop to avoid
+        // an endless loop.
         if levels.iter().any(|level| level.canonical == canonical) {
             return Ok(());
         }
@@ -115,7 +118,7 @@ impl<'a> Selection<'a> {
         names: &mut Vec<String>,
     ) -> Result<(), Diagnostic> {
         let path = self.top.join(name);
-        // Editors use dangling links as lock files.
+        // Skip dangling symbolic links, which some editors create as lock files.
         let (Ok(metadata), Ok(target)) = (fs::metadata(&path), path.canonicalize()) else {
             return Ok(());
         };
@@ -172,7 +175,8 @@ impl<'a> Selection<'a> {
     }
 }
 
-/// Returns whether a file or directory holds state, variables or a tool's data.
+/// Returns whether `name` should be left out of an upload: a state, plan or variable file, or a
+/// tool's data directory such as `.git`.
 fn is_private(name: &str) -> bool {
     let suffixes = [
         ".tfvars",

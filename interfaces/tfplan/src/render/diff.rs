@@ -65,22 +65,23 @@ impl<'a> Diff<'a> {
         }
     }
 
-    /// Returns `true` if a change elsewhere lets this value be omitted.
+    /// Returns `true` if the value is unchanged and forces no replacement, so the diff may omit it.
     pub(super) fn is_unremarkable(&self) -> bool {
         self.before == self.after && self.replace_paths.is_empty()
     }
 
-    /// Returns `true` if neither side may be displayed, because at least one is marked.
+    /// Returns `true` if both the old and the new value must be hidden: the schema declares the
+    /// value secret, or either value has a mark such as sensitive.
     pub(super) fn is_masked(&self) -> bool {
         self.secret || self.sides().any(|value| !value.marks().is_empty())
     }
 
-    /// Returns `true` if all sides are lists, sets or tuples.
+    /// Returns `true` if the old and new values, where present, are lists, sets or tuples.
     pub(super) fn is_sequence(&self) -> bool {
         self.sides().all(|value| value.as_slice().is_some())
     }
 
-    /// Returns `true` if all sides are maps or objects.
+    /// Returns `true` if the old and new values, where present, are maps or objects.
     pub(super) fn is_mapping(&self) -> bool {
         self.sides().all(|value| value.as_entries().is_some())
     }
@@ -89,8 +90,9 @@ impl<'a> Diff<'a> {
         self.sides().any(|value| matches!(value.ty(), Type::Set(_)))
     }
 
-    /// Returns the comments for the value's first line. If the parts are listed with their own
-    /// comments, `has_parts` leaves out the comments on those parts.
+    /// Returns the notes for the value's first line, such as "forces replacement". Set `has_parts`
+    /// if the value's elements are printed on their own lines, to omit the notes that those lines
+    /// show.
     pub(super) fn notes(&self, has_parts: bool) -> Vec<&'static str> {
         let mut notes = Vec::new();
         let reaches_part = |path: &&[Step]| {
@@ -181,8 +183,8 @@ impl<'a> Diff<'a> {
     }
 }
 
-/// Returns `true` if the values differ at most in marks, or in null versus empty. Providers often
-/// swap those on the first refresh.
+/// Returns `true` if the values are equal when marks are ignored and null counts as empty. On the
+/// first refresh, providers often turn null into an empty value or the reverse.
 pub(super) fn is_equivalent(before: &Value, after: &Value) -> bool {
     let is_empty = |value: &Value| match value.data() {
         Data::String(text) => text.is_empty(),

@@ -25,7 +25,8 @@ use crate::term::Term;
 
 const TYPE_NAME: &str = "terraform_condition";
 
-/// The suffixes that turn the name of the checked object into the name of an auxiliary resource.
+/// Name suffixes of the generated resources that check conditions. For example,
+/// `aws_vpc.main:precondition` checks the preconditions of `aws_vpc.main`.
 const PRECONDITION: &str = ":precondition";
 const POSTCONDITION: &str = ":postcondition";
 const VALIDATION: &str = ":validation";
@@ -44,7 +45,8 @@ pub fn is_auxiliary(name: &str) -> bool {
     owner(name).is_some()
 }
 
-/// Returns the name of the object that an auxiliary resource checks.
+/// Strips the suffix from the name of a compiler-generated resource: `a.b:precondition` yields
+/// `a.b`. Returns `None` for the name of an ordinary resource.
 pub(super) fn owner(name: &str) -> Option<&str> {
     [PRECONDITION, POSTCONDITION, VALIDATION, BARRIER]
         .into_iter()
@@ -52,8 +54,8 @@ pub(super) fn owner(name: &str) -> Option<&str> {
 }
 
 impl<'a> Compiler<'a> {
-    /// Returns the auxiliary resources of an instance, and makes `definition` wait for its
-    /// preconditions.
+    /// Returns the auxiliary resources that check an instance's preconditions and postconditions,
+    /// and makes `definition` depend on the precondition check.
     pub(super) fn instance_conditions(
         &mut self,
         site: &Site<'a>,
@@ -73,7 +75,8 @@ impl<'a> Compiler<'a> {
         Ok(before.into_iter().chain(after).collect())
     }
 
-    /// Adds the auxiliary resources of variable validations and output preconditions.
+    /// Adds generated resources to `resources` that check variable `validation` blocks and output
+    /// preconditions during the apply.
     pub(super) fn module_conditions(
         &mut self,
         instances: &[Instance<'a>],
@@ -109,7 +112,8 @@ impl<'a> Compiler<'a> {
                     .to_resource_name()
                     + suffix;
                 let checks = match self.checks(&site, &label.to_string(), conditions) {
-                    // The plan that covers the missing values adds the resource.
+                    // The condition needs values that are not planned yet. A later plan adds the
+                    // check.
                     Err(Obstacle::Deferred(_)) => continue,
                     checks => checks?,
                 };
@@ -128,8 +132,11 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    /// Makes the candidates that may use a checked value wait for `check`. A user of the value
-    /// depends on every block that the check reads, so the new edges cannot form a cycle.
+    /// Makes each of `candidates` wait for `check` if the candidate may use the value that `check`
+    /// validates.
+    ///
+    /// A candidate is assumed to use the value if the candidate already depends on every block that
+    /// `check` reads. Those blocks thus precede the candidate, so the new edge cannot form a cycle.
     fn guard<'i>(
         &self,
         check: &CompiledResource,
@@ -156,7 +163,8 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    /// Returns `{passed, message}` for each condition that the apply has to check.
+    /// Compiles the `conditions` that must be checked during the apply. Each becomes a term that
+    /// evaluates to an object with the attributes `passed` and `message`.
     fn checks(
         &self,
         site: &Site<'a>,
@@ -174,7 +182,8 @@ impl<'a> Compiler<'a> {
                 continue;
             }
             let message = evaluate(&condition.error_message)?.convert(&Type::String.into());
-            // The message may be invalid while the condition holds.
+            // Use the error message only if the condition fails. While the condition holds,
+            // evaluating the message may itself be an error.
             let message = Term::conditional(passed.clone(), Value::string("").into(), message);
             let check =
                 Term::object([("passed".into(), passed), ("message".into(), message)].into());
@@ -186,7 +195,8 @@ impl<'a> Compiler<'a> {
         Ok(checks)
     }
 
-    /// Returns whether the plan may have left a condition of the object `label` unchecked.
+    /// Returns whether the plan has a check with an unknown result for an address that ends in
+    /// `label`. If so, a condition of that object may not have been verified yet.
     fn is_undecided(&self, label: &str) -> bool {
         let mut results = self.plan.checks.iter();
         results.any(|it| it.address.ends_with(label) && it.status() == CheckStatus::Unknown)
@@ -202,7 +212,8 @@ impl<'a> Compiler<'a> {
             .transpose()
     }
 
-    /// Adds the barriers that the compiled resources wait for, as conditions without checks.
+    /// Adds the barriers that the compiled resources depend on. A barrier is a condition resource
+    /// without checks, which only waits for the instances of a block.
     pub(super) fn barriers(
         &mut self,
         resources: &mut BTreeMap<String, CompiledResource>,

@@ -1,11 +1,13 @@
-//! Recognizes the credentials and the late inputs in a provider configuration.
+//! Finds the parts of a provider configuration that need special handling: credentials, and values
+//! that must be evaluated just before each provider call.
 
 use anneal_hcl_value::schema::Block;
 use anneal_hcl_value::{Type, Value};
 
 use crate::late::{LateProvider, step_name};
 
-/// Parts of the names of arguments that hold credentials. Many schemas do not mark these.
+/// A provider argument is assumed to hold credentials if its name contains any of these strings.
+/// Many provider schemas do not mark their credentials as sensitive.
 const CREDENTIAL_WORDS: [&str; 13] = [
     "_key",
     "apikey",
@@ -22,7 +24,8 @@ const CREDENTIAL_WORDS: [&str; 13] = [
     "username",
 ];
 
-/// The credentials that select an account, and therefore keep their reviewed values.
+/// Parts of the names of credentials that select an account. These arguments are not renewed before
+/// a call, so that the apply uses the same account as the reviewed plan.
 const ACCOUNT_WORDS: [&str; 2] = ["assume_role", "profile"];
 
 /// Endings of the names of arguments that hold metadata for objects, under keys that users choose.
@@ -41,7 +44,7 @@ pub(super) fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
         || holds_credentials(name, value)
 }
 
-/// Judges by the name of a value, and by the names of its parts.
+/// Guesses whether a value holds credentials, from `name` and the names of nested attributes.
 fn holds_credentials(name: &str, value: &Value) -> bool {
     if value.is_null() || value.as_bool().is_some() {
         return false;
@@ -55,12 +58,13 @@ fn holds_credentials(name: &str, value: &Value) -> bool {
             .any(|(name, part)| holds_credentials(name, part))
 }
 
-/// Collects the late parts of a provider's argument.
+/// Collects the parts of a provider argument that must be evaluated just before a provider call.
 pub(super) struct LateParts<'a> {
     pub(super) found: &'a mut LateProvider,
     /// The path of the current part, which starts with the argument's name.
     pub(super) path: Vec<String>,
-    /// Whether the argument's value comes from a data source, so that credentials may expire.
+    /// Whether the argument's value comes from a data source. Credentials from a data source may
+    /// expire, so they are evaluated again before provider calls.
     pub(super) reads_data: bool,
 }
 
@@ -68,7 +72,7 @@ impl LateParts<'_> {
     /// Returns `value` with null in place of the parts that cannot be stored.
     pub(super) fn remove(&mut self, value: &Value, is_sensitive: bool) -> Value {
         let is_storable = value.is_wholly_known() && !value.deep_marks().ephemeral;
-        // The elements of a set have no stable positions.
+        // Treat a set as a single value, because a path cannot reliably identify its elements.
         let is_set = matches!(value.ty(), Type::Set(_));
         if !is_storable && (is_set || value.is_unknown() || value.marks().ephemeral) {
             self.found.required.push(self.path.clone());

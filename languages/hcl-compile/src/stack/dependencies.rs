@@ -1,4 +1,5 @@
-//! Derives the ordering that the references of a body do not express.
+//! Computes each instance's `depends_on`: the dependencies that the references in its body do not
+//! already imply.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,8 +17,8 @@ use super::instances::Instance;
 /// The suffix of the name of an auxiliary resource that waits for all instances of a block.
 pub(super) const BARRIER: &str = ":barrier";
 
-/// Maximum number of edges between the instances of two blocks. Above the limit, a barrier takes
-/// their place.
+/// Maximum number of edges between the instances of two blocks. Above the limit, the dependents
+/// wait for a single barrier resource instead, which turns N × M edges into N + M.
 const MAX_DIRECT_EDGES: usize = 10_000;
 
 pub(super) struct Dependencies<'a> {
@@ -26,12 +27,17 @@ pub(super) struct Dependencies<'a> {
     /// The instances of each block that have a definition, sorted by their module instance.
     instances: BTreeMap<ConfigResource, Vec<&'a InstanceAddress>>,
     blocks_by_name: BTreeMap<String, ConfigResource>,
-    /// The name of the barrier for the instances of a block that are below a module instance.
+    /// The names of the barriers created so far, by `(block, module instance)`. A barrier is a
+    /// generated resource that waits for all instances of the block within that module instance.
     barrier_names: BTreeMap<(&'a ConfigResource, ModuleInstance), String>,
     /// The names of the instances that each barrier waits for.
     pub(super) barriers: BTreeMap<String, Vec<String>>,
-    /// The blocks that use a barrier, or whose number of instances in other module instances
-    /// decides whether they do.
+    /// The blocks whose dependency edges in one module instance are affected by other module
+    /// instances.
+    ///
+    /// If two blocks have too many instances for direct edges, their edges go through a generated
+    /// barrier resource. A block in this set either uses a barrier, or could need a barrier if its
+    /// instance count in other module instances changes.
     pub(super) coupled: BTreeSet<ConfigResource>,
 }
 
@@ -63,12 +69,12 @@ impl<'a> Dependencies<'a> {
         self.blocks_by_name.get(name)
     }
 
-    /// Returns the names of the instances to wait for besides `references`.
+    /// Returns the names of the instances that `address` must wait for, besides `references`.
     ///
-    /// A dependency that the body references is narrowed to the referenced instances, unless
-    /// `depends_on` names the dependency. Any other dependency counts with all its instances in the
-    /// module instances that both blocks share. Nothing is narrowed if the instance `is_late`,
-    /// because the body omits the references of late inputs.
+    /// If the body references some instances of a block, only those are awaited, unless
+    /// `depends_on` names the block. For any other dependency, all instances within the closest
+    /// common module instance are awaited. With `is_late`, the second rule always applies, because
+    /// `references` lacks the references in late inputs such as write-only arguments.
     pub(super) fn unreferenced(
         &mut self,
         address: &InstanceAddress,
@@ -101,7 +107,7 @@ impl<'a> Dependencies<'a> {
             let awaited = self.awaited(address, &own, needed);
             let charge = budget::spend(1 + awaited.len());
             charge.map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
-            // A block without instances still passes on its own dependencies.
+            // If the block has no instances, wait for that block's own dependencies instead.
             if awaited.is_empty() {
                 open.extend(direct(needed));
             }
@@ -111,8 +117,12 @@ impl<'a> Dependencies<'a> {
         Ok(names.into_iter().collect())
     }
 
-    /// Returns the names of the instances of `needed` below the innermost module instance that
-    /// contains both blocks, or the name of their barrier.
+    /// Returns the names of the resources that `address` must wait for because its block, `own`,
+    /// depends on the block `needed`.
+    ///
+    /// These are the instances of `needed` within the innermost module instance that contains both
+    /// blocks. If that would add too many edges, returns a single barrier resource that waits for
+    /// those instances.
     fn awaited(
         &mut self,
         address: &InstanceAddress,
@@ -134,8 +144,10 @@ impl<'a> Dependencies<'a> {
             self.coupled.insert(own.clone());
             return vec![name.clone()];
         }
-        // Other members give another name. The old barrier then outlives the old dependents, and
-        // so a removed member is still deleted after them.
+        // Include a digest of the awaited instances in the barrier's name, so that removing an
+        // instance creates a new barrier instead of updating the old barrier. The old barrier then
+        // preserves the deletion order: first its dependents, then the barrier, then the removed
+        // instance.
         let mut members = names();
         members.sort_unstable();
         let digest = Sha256::digest(members.join("\n"));
@@ -174,14 +186,16 @@ impl<'a> Dependencies<'a> {
     }
 }
 
-/// Returns the innermost instance around `module` that also contains the block `needed`.
+/// Returns the innermost module instance that contains both `module` and the block `needed`. For
+/// `module.a[0].module.b` and a block in `module.a`, the result is `module.a[0]`.
 pub(super) fn shared_module(module: &ModuleInstance, needed: &ConfigResource) -> ModuleInstance {
     let pairs = module.steps().iter().zip(needed.module.names());
     let shared = pairs.take_while(|(step, name)| step.name == **name);
     shared.map(|(step, _)| step.clone()).collect()
 }
 
-/// Returns whether an entry of `depends_on` in `module` may stand for the block `needed`.
+/// Returns whether `entry`, an item of a `depends_on` list in `module`, may refer to the block
+/// `needed`. A variable or a local is assumed to refer to every block.
 fn names(module: &ModulePath, entry: &Traversal, needed: &ConfigResource) -> bool {
     let is = |kind: Option<&str>, name: Option<&str>| {
         needed.module == *module

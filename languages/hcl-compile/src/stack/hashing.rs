@@ -1,4 +1,5 @@
-//! Digests of values and terms. The digests cover secrets, and are never stored.
+//! Hashes values and partly evaluated expressions (`Term`). The hashed data includes secrets, and
+//! the digests are never stored.
 
 use std::collections::BTreeMap;
 
@@ -11,7 +12,7 @@ use crate::term::{Kind, Term};
 
 pub(super) type Digest = [u8; 32];
 
-/// Hashes a sequence of fields, so that their boundaries count.
+/// Hashes a sequence of fields including their boundaries, so `"ab", "c"` differs from `"a", "bc"`.
 #[derive(Clone, Default)]
 pub(super) struct Fields(Sha256);
 
@@ -34,7 +35,8 @@ impl Fields {
     }
 }
 
-/// Hashes each shared part once. The parts are kept, so that their addresses are not reused.
+/// Caches digests by memory address, so that a shared value or term is hashed once. The cache holds
+/// each hashed item to prevent its address from being reused.
 #[derive(Default)]
 pub(super) struct Digests {
     values: BTreeMap<(*const Data, [u8; 2]), (Digest, Value)>,
@@ -73,7 +75,7 @@ impl Digests {
         digest
     }
 
-    /// Returns `None` if no body can hold the term.
+    /// Returns the digest of a term, or `None` if the term cannot be stored in a body.
     pub(super) fn term(&mut self, term: &Term) -> Option<Digest> {
         if let Some((digest, _)) = self.terms.get(&term.identity()) {
             return Some(*digest);

@@ -1,6 +1,8 @@
-//! Digests everything that determines the arguments and the definitions of an [`Interior`].
+//! Computes the digests with which an incremental plan detects unchanged parts of child modules.
 //!
-//! An incremental plan trusts these digests, so any new input of a definition must be added here.
+//! An [`Interior`] is the part of a child module that the rest of the configuration does not depend
+//! on. An incremental plan skips an interior if the digest of its inputs is unchanged. Any new
+//! input that affects arguments or resource definitions must therefore be added to the digest.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +17,9 @@ use super::hashing::{Digest, Digests, Fields};
 use super::{Compiler, is_auxiliary};
 
 impl Compiler<'_> {
-    /// Leaves out the interiors that have unknown inputs, or whose edges depend on other interiors.
+    /// For each module instance, hashes the inputs of its `Interior`, the part that an incremental
+    /// plan can skip. An instance gets no digest if those inputs are unknown, or if other interiors
+    /// affect its dependency edges.
     pub(super) fn interior_digests(
         &self,
         resources: &[CompiledResource],
@@ -47,7 +51,8 @@ impl Compiler<'_> {
 struct InteriorHasher<'c, 'a> {
     compiler: &'c Compiler<'a>,
     digests: Digests,
-    /// The digest of a block's instances below a module instance.
+    /// Caches, for each `(block, module instance)`, the digest of the block's instances within that
+    /// module instance and its descendants.
     awaited: BTreeMap<(&'a ConfigResource, ModuleInstance), Digest>,
 }
 
@@ -55,7 +60,8 @@ struct InteriorHasher<'c, 'a> {
 struct HashedModule<'a> {
     node: &'a ModuleNode,
     digest: Digest,
-    /// The blocks outside the interior on which the interior depends directly.
+    /// The direct external dependencies of the module's `Interior`, the part that an incremental
+    /// plan can skip.
     dependencies: BTreeSet<&'a ConfigResource>,
 }
 
@@ -76,7 +82,7 @@ impl<'a> InteriorHasher<'_, 'a> {
                 fields.list([&moved.from, &moved.to]);
             }
         }
-        // A definition may wait for the conditions of any module.
+        // Hash the condition checks of all modules, because a definition may depend on any of them.
         let is_condition = |name: &str| is_auxiliary(name) && !name.ends_with(BARRIER);
         for condition in resources.iter().filter(|it| is_condition(&it.name)) {
             let needed = condition.definition.iter().flat_map(dependency_names);
@@ -140,7 +146,8 @@ impl<'a> InteriorHasher<'_, 'a> {
             if !input.value.is_wholly_known() {
                 return None;
             }
-            // Equal values yield different definitions if they come from different resources.
+            // Hash the input's term as well as its value. The same value yields a different
+            // definition if it comes from a different resource.
             let term = symbolic.run(|| symbolic.input(input)).ok()?;
             fields.add(format!("{:?}", input.name));
             fields.add(self.digests.value(&input.value));
@@ -150,7 +157,9 @@ impl<'a> InteriorHasher<'_, 'a> {
         Some(fields.finish())
     }
 
-    /// Adds the instances that `Dependencies::unreferenced` may return.
+    /// Adds to the hash `fields` the instances outside of the module's `Interior` that may appear
+    /// in the `depends_on` lists of its resources. `Dependencies::unreferenced` computes those
+    /// lists.
     fn add_awaited(
         &mut self,
         fields: &mut Fields,

@@ -1,8 +1,9 @@
-//! Splits provider configurations into the part in each body and the part in a hidden parameter.
+//! Splits each provider configuration into a public part, stored in the body of each resource, and
+//! a hidden part, stored in a hidden stack parameter.
 //!
-//! The hidden part is not fingerprinted. It holds credentials and the arguments that come from
-//! resources or data sources, so a new token changes no definition. Ephemeral values are
-//! left out, and are described as late inputs.
+//! The hidden part holds credentials and the arguments that come from resources or data sources.
+//! That part is not fingerprinted, so a new token changes no definition. Ephemeral values are not
+//! stored at all. Only their paths are recorded, for evaluation just before a provider call.
 
 use std::collections::BTreeMap;
 
@@ -25,20 +26,23 @@ use crate::late::{LATE_KEY, LateProvider};
 use crate::operation::Obstacle;
 use crate::symbolic::{Effects, Symbolic, not_planned};
 
-/// Bytes of the digest of the public part in the name of the hidden parameter.
+/// Number of digest bytes in the name of the hidden parameter that holds a provider's credentials.
+/// The digest covers the provider's public arguments.
 const DIGEST_BYTES: usize = 8;
 
 pub(super) struct ProviderConfigs<'a> {
     context: Context<'a>,
     plan: &'a Plan,
     options: &'a CompileOptions,
-    /// Evaluates without any resource or data source, to find the arguments that are constant.
+    /// An evaluator that is given no resources or data sources. Any provider argument that this
+    /// evaluator can compute is therefore a constant.
     constants: Symbolic<'a>,
     destroy_provisioners: Vec<String>,
-    /// The `provider` member of the bodies that use each instance.
+    /// Caches the encoded `provider` field of a resource body, by provider instance.
     encoded: BTreeMap<&'a ProviderInstance, String>,
     pub(super) parameters: ParameterValues,
-    /// Whether any provider or resource has late inputs.
+    /// Whether any provider or resource has inputs that must be evaluated just before a provider
+    /// call, such as ephemeral values.
     pub(super) has_late_inputs: bool,
 }
 
@@ -61,7 +65,8 @@ impl<'a> ProviderConfigs<'a> {
         }
     }
 
-    /// Returns the `provider` member of a body, and adds the hidden parameter that it names.
+    /// Returns the `provider` field for a resource body, and adds the hidden parameter to which
+    /// that field refers.
     pub(super) fn encode(&mut self, provider: &'a ProviderInstance) -> Result<String, Obstacle> {
         if let Some(encoded) = self.encoded.get(provider) {
             return Ok(encoded.clone());
@@ -102,7 +107,8 @@ impl<'a> ProviderConfigs<'a> {
         Ok(encoded)
     }
 
-    /// Returns the public and the hidden arguments.
+    /// Splits a provider's arguments into the public arguments, which are stored in each resource,
+    /// and the hidden arguments, such as credentials, which are stored in a hidden stack parameter.
     fn split(&self, provider: &ProviderInstance) -> Result<(Entries, Map<String, Json>), Obstacle> {
         let (mut public, mut hidden) = (Entries::new(), Map::new());
         let address = &provider.config;
@@ -135,7 +141,8 @@ impl<'a> ProviderConfigs<'a> {
                     public.insert(name.to_string(), to_plain(constant));
                     continue;
                 }
-                // The plan does not know the results of `timestamp`, `uuid` and `bcrypt`.
+                // Use the compiler's value instead of the planned value, in which the results of
+                // `timestamp`, `uuid` and `bcrypt` are unknown.
                 Some(constant) => constant.clone(),
                 None => {
                     let mut parts = LateParts {

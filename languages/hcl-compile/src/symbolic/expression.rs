@@ -17,11 +17,11 @@ fn address_of<T>(value: &T) -> usize {
     std::ptr::from_ref(value).addr()
 }
 
-/// The scope of an expression whose references are all constants.
+/// The scope for evaluating an expression whose references all resolve to constants.
 struct Constants<'s, 'a> {
     symbolic: &'s Symbolic<'a>,
     site: &'s Site<'a>,
-    /// The values of the references, by the address of their syntax.
+    /// The value of each reference, keyed by the memory address of its syntax node.
     values: BTreeMap<usize, Resolved>,
 }
 
@@ -99,7 +99,8 @@ impl<'a> Symbolic<'a> {
         Ok(term)
     }
 
-    /// Hands the whole expression to the evaluator, if all references are constants.
+    /// Folds `expr` to a constant with the ordinary HCL evaluator. `traversals` are the references
+    /// in `expr`. Returns `None` if any of them is not known at compile time.
     pub(super) fn constant(
         &self,
         site: &Site<'a>,
@@ -125,7 +126,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Follows a traversal until it reaches a constant. Returns the number of steps taken.
+    /// Resolves a reference such as `local.a.b[0]` step by step, and stops as soon as the value is
+    /// a constant. Returns that value, or the final value, and the number of steps consumed.
     fn follow(&self, site: &Site<'a>, traversal: &Traversal) -> Outcome<(Term, usize)> {
         let (mut term, mut consumed) = self.resolve(site, traversal)?;
         while let Some(next) = traversal
@@ -159,7 +161,7 @@ impl<'a> Symbolic<'a> {
             ExprKind::TemplateJoin(_) => Operation::TemplateJoin,
             ExprKind::Unary(operator, _) => Operation::Unary(*operator),
             ExprKind::Binary(operator, ..) => Operation::Binary(*operator),
-            // Literals are constants, so only a template remains.
+            // Only a string template can reach this arm. Literals were already folded to constants.
             _ => Operation::Template,
         };
         let mut children = Vec::new();
@@ -214,7 +216,8 @@ impl<'a> Symbolic<'a> {
     }
 }
 
-/// Returns whether a function uses files or a provider, which a stored body cannot.
+/// Returns whether `function` needs the file system or a provider. Such a call must run at compile
+/// time, because expressions that are evaluated during the apply have access to neither.
 fn needs_host(function: &str) -> bool {
     function.starts_with("provider::")
         || function.starts_with("file")

@@ -1,4 +1,5 @@
-//! Evaluates the expressions of a configuration to terms.
+//! Evaluates the expressions of a configuration to terms: partly known values that may still
+//! reference the attributes of resources.
 
 mod blocks;
 mod effects;
@@ -20,19 +21,23 @@ pub(crate) use self::effects::Effects;
 use self::names::Symbol;
 use crate::term::Term;
 
-/// Maximum height of the term of a named value. Encoding and dropping a term recurse per level.
+/// Maximum nesting depth of the term of a variable, local or other named value. Encoding and
+/// dropping a term are recursive, so deeper terms could overflow the stack.
 const MAX_HEIGHT: usize = 500;
 
-/// A named value is evaluated in place only below this depth of recursion. Otherwise the
-/// evaluation restarts after that value, so that a long chain of locals fits in the stack.
+/// Maximum recursion depth at which a named value, such as a local, is evaluated in place. Beyond
+/// this depth, the evaluator unwinds, evaluates that value first and starts over, so that a long
+/// chain of locals cannot overflow the stack.
 const MAX_INLINE_DEPTH: usize = 32;
 
 pub(crate) enum Interruption {
-    /// An error that no expression can hide. Other errors are [`Term::failure`].
+    /// A fatal error, which even `try` cannot suppress. Other errors are [`Term::failure`].
     Error(Box<Diagnostic>),
-    /// A named value must be evaluated first.
+    /// The expression uses this variable, local or other symbol, which has not been evaluated yet.
+    /// `Symbolic::run` evaluates the symbol and then retries the expression.
     Needs(Box<(ModuleInstance, Symbol)>),
-    /// The innermost stored `for` expression must be unrolled over the planned elements.
+    /// The body of a `for` expression needs concrete elements, so the loop cannot be left for the
+    /// apply. The innermost such loop must be unrolled, using the planned value of its collection.
     NeedsElements,
 }
 
@@ -49,7 +54,8 @@ pub(crate) type Outcome<T = Term> = Result<T, Interruption>;
 pub(crate) struct Site<'a> {
     module: ModuleInstance,
     node: &'a ModuleNode,
-    /// `count.index` or `each.key`.
+    /// The key of the instance being evaluated, which expressions read as `count.index` or
+    /// `each.key`.
     key: InstanceKey,
     /// The `for_each` argument of the enclosing block.
     for_each: Option<&'a Expr>,
@@ -57,12 +63,14 @@ pub(crate) struct Site<'a> {
     bindings: Vec<(Name, Term)>,
     /// Number of enclosing `for` expressions that are stored instead of unrolled.
     level: usize,
-    /// The positions of the enclosing iterations and template calls, which seed random values.
+    /// The position of each enclosing loop iteration and template call. Hashed into random values,
+    /// so that `uuid()` returns a different result in each iteration.
     position: Vec<usize>,
 }
 
 impl<'a> Site<'a> {
-    /// Returns the site of an instance of a block in this module.
+    /// Returns the evaluation context for the block instance with `key`. `key` and `for_each`
+    /// supply the values of `count.index`, `each.key` and `each.value`.
     pub(crate) fn instance(&self, key: &InstanceKey, for_each: Option<&'a Expr>) -> Self {
         Self {
             key: key.clone(),
@@ -89,16 +97,20 @@ pub(crate) struct Symbolic<'a> {
     /// The value of each resource and data source instance.
     instances: BTreeMap<&'a InstanceAddress, Term>,
     named: RefCell<BTreeMap<(ModuleInstance, Symbol), Term>>,
-    /// Subexpressions that are equal for all instances of a block, by the address of their syntax.
-    /// Without this cache, a splat in a block with `count` would take quadratic time.
+    /// Caches the subexpressions that have the same value for all instances of a block. The key is
+    /// the memory address of the syntax node and the module instance. Without this cache, a splat
+    /// in a block with `count` would take quadratic time.
     shared: RefCell<BTreeMap<(usize, ModuleInstance), Term>>,
     depth: Cell<usize>,
     effects: Effects<'a>,
-    /// Parsed templates by their text. They must outlive the entries of `shared` that point to them.
+    /// The parsed templates, keyed by their source text. The `shared` cache uses the memory
+    /// addresses of these syntax nodes as keys, so the trees must stay alive as long as that cache.
     templates: RefCell<BTreeMap<String, Expr>>,
-    /// Counts the calls that draw random bytes, whose results instances must not share.
+    /// Counts the calls that draw random bytes. An expression that makes such a call must not be
+    /// cached in `shared`, because each instance needs its own result.
     random_calls: Cell<usize>,
-    /// Whether an ephemeral value becomes a reference to a late input, instead of an obstacle.
+    /// Whether ephemeral values are allowed. If so, each becomes a placeholder that is filled in at
+    /// run time. Otherwise, each becomes an `Obstacle`.
     has_late_inputs: bool,
 }
 
@@ -123,7 +135,8 @@ impl<'a> Symbolic<'a> {
         }
     }
 
-    /// Returns an evaluator for provisioners, whose ephemeral values are supplied when they run.
+    /// Returns a new evaluator for compiling provisioners that use ephemeral values. The evaluator
+    /// emits placeholders for those values, which are filled in when the provisioner runs.
     pub(crate) fn with_late_inputs(&self) -> Self {
         let (instances, effects) = (self.instances.clone(), self.effects.clone());
         Self {
@@ -145,7 +158,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Runs `job` until every named value that it needs is available.
+    /// Runs `job`. Whenever `job` is interrupted because it needs a named value, such as a local,
+    /// evaluates that value and runs `job` again.
     pub(crate) fn run<T>(&self, job: impl Fn() -> Outcome<T>) -> Result<T, Diagnostic> {
         let mut waiting: Vec<(ModuleInstance, Symbol)> = Vec::new();
         loop {
@@ -163,7 +177,8 @@ impl<'a> Symbolic<'a> {
                 },
             };
             match interruption {
-                // A plan has no cycles, and the budget would end any other endless chain.
+                // No cycle check is needed: a planned configuration has no cycles, and the
+                // evaluation budget bounds this loop in any case.
                 Interruption::Needs(name) => waiting.push(*name),
                 Interruption::Error(error) => return Err(*error),
                 Interruption::NeedsElements => return Err(not_planned(&"for")),

@@ -1,4 +1,5 @@
-//! Attributes, indexes, splats and conditionals that select a part statically.
+//! Resolves attribute accesses, indexes, splats and conditionals at compile time, where the
+//! selected part is already known.
 
 use anneal_hcl_value::{Constraint, Step, Type, Value, convert};
 
@@ -15,7 +16,8 @@ fn count_keys(hops: &[Hop]) -> usize {
 }
 
 impl Term {
-    /// Applies `hops`. `keys` holds the key of each [`Hop::Index`], including those in splats.
+    /// Applies a chain of attribute accesses, indexes and splats (`hops`) to the term. `keys`
+    /// supplies the key of each [`Hop::Index`] in order, including the indexes inside splats.
     pub(crate) fn access(mut self, hops: &[Hop], mut keys: &[Self]) -> Self {
         for hop in hops {
             let hop = std::slice::from_ref(hop);
@@ -48,7 +50,8 @@ impl Term {
         }
     }
 
-    /// Returns the step that a known `key` selects.
+    /// Interprets the `key` in `self[key]` as a map key or a list index, depending on the type of
+    /// `self`. Returns `None` if `key` is unknown or cannot be converted.
     pub(super) fn step_for(&self, key: &Self) -> Option<Step> {
         Some(match self.estimate().ty().is_mapping() {
             true => Step::Key(as_key(key.known()?)?),
@@ -90,7 +93,8 @@ impl Term {
             Some(false) if result.is_open() => (otherwise, then),
             _ => return result,
         };
-        // The other arm can still change the type of the result, unless both types are settled.
+        // Drop the untaken arm only if that arm cannot change the result's type during the apply.
+        // The type of a conditional is unified from both arms.
         let is_settled = !(chosen.0.is_untyped || other.0.is_untyped)
             || *chosen.estimate().ty() == Type::String
             || other.is_failure()

@@ -1,4 +1,5 @@
-//! Follows the parts of arguments through the functions that only select or rearrange them.
+//! Resolves calls of functions that only select or rearrange the elements of their arguments, so
+//! that the result references only the elements that are used.
 
 use std::collections::BTreeMap;
 
@@ -28,7 +29,8 @@ impl Term {
             ("ephemeralasnull", [value]) if is_ephemeral(value) => {
                 return Value::null(Type::Dynamic).into();
             }
-            // The evaluator would take a marked value of unknown type for a single element.
+            // Defer the call. `flatten` would treat a marked value of unknown type as a single
+            // element, although that value may turn out to be a list.
             ("flatten", [list]) if has_untyped_element(list) => {
                 return Self::deferred(Operation::call(name), arguments);
             }
@@ -43,7 +45,8 @@ impl Term {
         resolved.flatten().unwrap_or(result)
     }
 
-    /// Implements `try`, without the arguments that always fail or are never reached.
+    /// Simplifies a call of `try`. Drops the arguments that always fail, and those that follow an
+    /// argument that cannot fail.
     fn first_success(arguments: Vec<Self>) -> Self {
         let mut candidates = Vec::new();
         for argument in arguments.iter().filter(|argument| !argument.is_failure()) {
@@ -68,13 +71,14 @@ impl Term {
         )
     }
 
-    /// Returns a part with the marks of `self`.
+    /// Returns the element or attribute at `step`, marked sensitive if `self` is sensitive.
     fn marked_part(&self, step: &Step) -> Option<Self> {
         Some(self.part(step)?.marked(self.estimate().marks()))
     }
 }
 
-/// Returns the argument, or the part of an argument, that a function returns.
+/// Simplifies a call of a function that only selects a value, such as `element` or `lookup`, to the
+/// selected value. Returns `None` if the selection is not known at compile time.
 fn selected(name: &str, arguments: &[Term]) -> Option<Term> {
     match (name, arguments) {
         ("element", [list, index]) => {
@@ -97,7 +101,9 @@ fn selected(name: &str, arguments: &[Term]) -> Option<Term> {
     }
 }
 
-/// Builds the result of a function from the parts of its arguments.
+/// Simplifies a call of a function that only rearranges elements, such as `merge` or `zipmap`, by
+/// building the result directly from the elements of the arguments. Returns `None` if the call
+/// cannot be simplified.
 fn rearranged(name: &str, arguments: &[Term], estimate: &Value) -> Option<Term> {
     let parts: Vec<Term> = match (name, arguments) {
         ("merge", maps)

@@ -24,7 +24,8 @@ pub use files::select_files;
 use crate::address::ResourceMode;
 use crate::module::Module;
 
-/// The top-level block types, with their numbers of labels.
+/// Each top-level block type, and the number of labels that the type takes. For example, `resource
+/// "TYPE" "NAME"` has two.
 const TOP_LEVEL: [(&str, usize); 13] = [
     ("terraform", 0),
     ("provider", 1),
@@ -71,7 +72,8 @@ pub fn decode_module(sources: Vec<Source>, diagnostics: &mut Diagnostics) -> Mod
         decoder.declare(block, &mut module);
     }
     decoder.check_imports(&module);
-    // Items with syntax errors are missing, which would cause misleading errors.
+    // Stop after syntax errors. The parser drops the invalid items, and their absence would cause
+    // misleading follow-up errors.
     if has_errors(&syntax_errors) {
         diagnostics.extend(syntax_errors);
     } else {

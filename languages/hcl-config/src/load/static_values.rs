@@ -15,7 +15,8 @@ use crate::config::ModuleNode;
 use crate::inputs::InputValues;
 use crate::module::Variable;
 
-/// A variable or a local of the module at a level of [`StaticValues::modules`].
+/// Identifies a variable or a local. `level` is the index of the declaring module in
+/// [`StaticValues::modules`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 struct Symbol {
     level: usize,
@@ -92,7 +93,8 @@ impl<'a> StaticValues<'a> {
     /// Evaluates an expression of the current module. A root variable without a value is unknown.
     pub(super) fn evaluate(&mut self, expr: &Expr, usage: &str) -> Result<Value, Diagnostic> {
         let level = self.modules.len() - 1;
-        // The flag is set once the dependencies of the symbol are on the stack.
+        // Each entry is `(symbol, is_ready)`. A symbol is popped twice: first to push its
+        // dependencies, and then, with `is_ready` set, to be evaluated.
         let mut stack: Vec<_> = symbols(level, expr).map(|it| (it, false)).collect();
         let mut started = BTreeSet::new();
         while let Some((symbol, is_ready)) = stack.pop() {
@@ -135,7 +137,9 @@ impl<'a> StaticValues<'a> {
         variables.get(&symbol.name).filter(|_| !symbol.is_local)
     }
 
-    /// Returns the expression of a local or of a module argument, and the level of its scope.
+    /// Returns the expression that defines `symbol`, and the index in `modules` of the module in
+    /// which to evaluate the expression. A variable is defined by an argument in the calling
+    /// module.
     fn definition(&self, symbol: &Symbol) -> Option<(usize, Expr)> {
         let node = &self.modules[symbol.level];
         if symbol.is_local {
@@ -190,7 +194,7 @@ fn symbols(level: usize, expr: &Expr) -> impl Iterator<Item = Symbol> {
 struct StaticScope<'a> {
     values: &'a StaticValues<'a>,
     level: usize,
-    /// A phrase that names the argument that needs the value.
+    /// Describes the argument that is being evaluated, for error messages.
     usage: &'a str,
 }
 

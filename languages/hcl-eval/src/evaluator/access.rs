@@ -41,7 +41,8 @@ impl Evaluator<'_> {
 
     pub(super) fn access(&mut self, owner: &Expr, base: &Expr, all: &[Accessor]) -> Evaluation {
         let errors = self.error_count;
-        // In `a.*.id[count.index]`, the result of the splat is the same for all instances.
+        // Evaluate the accessors up to the first splat separately, so that their result can be
+        // cached. In `a.*.id[count.index]`, `a.*.id` is the same for all instances.
         let is_splat = |accessor: &Accessor| matches!(accessor.kind, AccessorKind::Splat(_));
         let Some(splat) = all
             .iter()
@@ -64,7 +65,10 @@ impl Evaluator<'_> {
         self.apply(elements, rest, errors)
     }
 
-    /// Applies accessors to `value`. `errors` is the error count from before `value` was computed.
+    /// Applies a chain of attribute accesses, indexes and splats to `value`.
+    ///
+    /// `errors` is the error count from before `value` was computed. If an error has occurred since
+    /// then, a splat yields an unknown value without being evaluated.
     fn apply(&mut self, mut value: Value, accessors: &[Accessor], errors: usize) -> Evaluation {
         for Accessor { kind, span } in accessors {
             budget::spend(1)?;
@@ -96,7 +100,8 @@ impl Evaluator<'_> {
             (false, true) => Value::tuple([]),
             (false, false) if source.ty().is_dynamic() => Value::dynamic(),
             (false, false) => {
-                // A single value becomes a tuple, which is empty if the value turns out to be null.
+                // A splat wraps a non-sequence in a one-element tuple, but turns null into an empty
+                // tuple. If the value may still turn out to be null, the result's type is unknown.
                 let has_element = source.is_definitely_not_null();
                 let result = self.splat_sequence(&Value::tuple([source]), each, span)?;
                 if has_element {

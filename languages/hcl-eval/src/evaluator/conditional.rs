@@ -66,7 +66,8 @@ fn result_type(then: &Value, otherwise: &Value) -> Option<Type> {
     }
 }
 
-/// Returns a value that has the facts which hold for both `first` and `second`.
+/// Returns the result of a conditional whose condition is unknown. The result keeps the refinements
+/// that hold for both arms, such as being non-null or lying within a range.
 fn either(first: &Value, second: &Value, ty: Type) -> Value {
     if first.is_null() && second.is_null() {
         return Value::null(ty);
@@ -86,7 +87,8 @@ fn either(first: &Value, second: &Value, ty: Type) -> Value {
     Value::unknown_with(ty, facts)
 }
 
-/// Returns the bound that lies further in the direction `outwards`.
+/// Returns the looser of two numeric bounds, or `None` (unbounded) if either is missing. `outwards`
+/// is `Less` for lower bounds and `Greater` for upper bounds.
 fn wider(first: Option<Bound>, second: Option<Bound>, outwards: Ordering) -> Option<Bound> {
     let (first, second) = first.zip(second)?;
     Some(match first.value.cmp(&second.value) {

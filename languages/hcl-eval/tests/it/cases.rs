@@ -1,4 +1,5 @@
-//! Answers generated cases in the format of `tests/hcl/expressions/oracle.py`.
+//! Evaluates generated test expressions, and formats the results as
+//! `tests/hcl/expressions/oracle.py` does, so that they can be compared with OpenTofu's.
 
 use std::collections::BTreeMap;
 
@@ -57,7 +58,8 @@ impl Operands {
         Self(variables, Memo::default())
     }
 
-    /// Returns the value, the type and, if the console hides a part, the result of the probe.
+    /// Returns `VALUE | TYPE` as the console prints them. If the console hides a part of the value,
+    /// appends the result of inspecting the value with the expression in `probe.txt`.
     pub(crate) fn describe(&self, expression: &str) -> String {
         let Some(value) = self.console(expression) else {
             return "error".to_owned();

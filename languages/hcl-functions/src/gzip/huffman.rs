@@ -26,8 +26,9 @@ impl Code {
         Self { lengths, words }
     }
 
-    /// Builds an optimal code with the package-merge algorithm. Packages win ties against symbols,
-    /// and of two equally frequent symbols the higher gets the shorter word.
+    /// Builds an optimal code with the package-merge algorithm. If a package and a symbol have
+    /// equal weights, the package comes first. If two symbols are equally frequent, the
+    /// higher-numbered symbol gets the shorter code word.
     pub(super) fn optimal(counts: &[usize], max_length: usize) -> Self {
         let mut symbols: Vec<usize> = (0..counts.len())
             .filter(|symbol| counts[*symbol] > 0)
@@ -37,7 +38,9 @@ impl Code {
         if let [only] = symbols[..] {
             lengths[only] = 1;
         }
-        // Each level lists weights in order, and whether each belongs to a symbol or a package.
+        // Build the lists of the package-merge algorithm. Each level is a sorted list of `(weight,
+        // is_symbol)`. An entry is either a symbol, or a package that sums two adjacent entries of
+        // the previous level.
         let mut levels: Vec<Vec<(usize, bool)>> = Vec::new();
         for _ in 0..max_length.min(symbols.len().saturating_sub(1)) {
             let pairs = levels
@@ -75,7 +78,7 @@ impl Code {
             .sum()
     }
 
-    /// Returns the lengths up to the last used symbol.
+    /// Returns the code length of each symbol, without the trailing zeros of unused symbols.
     pub(super) fn used_lengths(&self) -> &[u8] {
         let unused = self
             .lengths

@@ -23,7 +23,8 @@ struct Builder {
     open: Vec<OpenCollection>,
     anchors: BTreeMap<String, Value>,
     root: Option<Value>,
-    /// The number of values and entries created. Aliases share their target.
+    /// The number of values and map entries allocated so far, to be charged to the evaluation
+    /// budget. A YAML alias shares the anchored value instead of copying that value.
     created: usize,
 }
 
@@ -104,7 +105,8 @@ impl Builder {
         Ok(())
     }
 
-    /// Builds an object. Later keys win, also over and from the merge key `<<`.
+    /// Builds an object from alternating keys and values. If a key repeats, the last value wins,
+    /// whether that value is written directly or merged in with `<<`.
     fn mapping(&mut self, children: &[Value]) -> Result<Value> {
         let mut entries = Entries::new();
         for [key, value] in children.as_chunks().0 {

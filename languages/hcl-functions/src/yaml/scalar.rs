@@ -31,7 +31,8 @@ pub(super) fn resolve(text: &str, style: ScalarStyle, tag: Option<&str>) -> Resu
         Some("null") => Ok(Value::null(Type::Dynamic)),
         None => match implied(text, true)? {
             Some(value) if style == ScalarStyle::Plain => Ok(value),
-            // OpenTofu also interprets a block scalar, and converts the result back to a string.
+            // Like OpenTofu, infer a type even for a block scalar, then convert the value back to a
+            // string.
             Some(value) => Ok(convert(&value, &Type::String)?),
             None => Ok(text.into()),
         },
@@ -46,7 +47,8 @@ pub(super) fn resolve(text: &str, style: ScalarStyle, tag: Option<&str>) -> Resu
     }
 }
 
-/// Returns the value that `text` denotes, unless `text` is an ordinary string.
+/// Interprets an unquoted YAML scalar as a null, boolean, number or, with `allow_timestamp`, a
+/// timestamp. Returns `None` if `text` is an ordinary string.
 fn implied(text: &str, allow_timestamp: bool) -> Result<Option<Value>> {
     let number = match text {
         "" | "~" | "null" | "Null" | "NULL" => return Ok(Some(Value::null(Type::Dynamic))),

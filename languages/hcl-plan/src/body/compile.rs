@@ -14,7 +14,9 @@ use crate::builtin::optional;
 const DYNAMIC: &str = "dynamic";
 
 impl Template {
-    /// Matches `body` with `schema`, whose implied type is `ty`. Items with errors are left out.
+    /// Checks the arguments and nested blocks of `body` against `schema`, and prepares them for
+    /// evaluation. `ty` must be `schema.implied_type()`. Invalid items are reported in
+    /// `diagnostics` and left out.
     pub(crate) fn compile(
         body: &Body,
         span: &Span,
@@ -62,7 +64,7 @@ impl Template {
     }
 }
 
-/// Groups blocks by the type that they have or generate.
+/// Groups nested blocks by block type. A `dynamic "disk"` block is grouped with the `disk` blocks.
 fn group_blocks<'a>(
     blocks: &'a [SyntaxBlock],
     schema: &Block,
@@ -91,7 +93,8 @@ fn unknown_member(name: &Ident, is_block: bool, schema: &Block) -> Diagnostic {
     unsupported(name, is_block, known.map(String::as_str))
 }
 
-/// Returns the schema for writing a list or set of objects as blocks.
+/// Returns a nested block schema for an attribute that is a list or set of objects, because such an
+/// attribute may also be written as repeated blocks. Returns `None` for other attributes.
 pub fn attribute_as_blocks(attribute: &Attribute) -> Option<NestedBlock> {
     let (nesting, element) = match &attribute.kind {
         AttributeKind::Value(Type::List(element)) => (Nesting::List, element),
@@ -111,7 +114,7 @@ pub fn attribute_as_blocks(attribute: &Attribute) -> Option<NestedBlock> {
     })
 }
 
-/// A member of a schema, with the blocks that a body has for the member.
+/// An attribute or block type of a schema, together with the body's nested blocks of that name.
 struct MemberSite<'a> {
     name: &'a Name,
     ty: &'a Type,
@@ -212,7 +215,8 @@ fn source(
     })
 }
 
-/// Returns the `content` body, the label and the iteration of a `dynamic` block.
+/// Decodes a `dynamic` block. Returns the body of its `content` block, the label expression for the
+/// generated blocks, and its `for_each` and `iterator` settings.
 fn dynamic_parts(
     block: &SyntaxBlock,
     has_label: bool,
@@ -241,7 +245,8 @@ fn dynamic_parts(
     Ok((body.body.clone(), label, Dynamic { for_each, iterator }))
 }
 
-/// Returns the type of an argument, in which nested attributes are optional unless required.
+/// Returns the type constraint to which an argument's value is converted. A nested attribute may be
+/// omitted unless the schema marks the attribute as required.
 pub fn argument_constraint(attribute: &Attribute) -> Constraint {
     let (nesting, attributes) = match &attribute.kind {
         AttributeKind::Value(ty) => return ty.clone().into(),

@@ -1,4 +1,5 @@
-//! Properties of nodes that follow from their transitive dependencies.
+//! Analyses of the dependency graph, such as which nodes `-target` selects and which resources
+//! inherit `create_before_destroy`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -11,7 +12,8 @@ use super::{Graph, NodeId, ROOT, ResourceNode};
 type Resources = Arc<BTreeSet<ConfigResource>>;
 
 impl Graph<'_> {
-    /// Returns for each node the resources that the node reaches without passing another resource.
+    /// Returns the resources that each node depends on, directly or through non-resource nodes such
+    /// as locals. The dependencies of those resources are not included.
     pub(crate) fn nearest_resources(&self) -> Vec<Resources> {
         let mut nearest = vec![Resources::default(); self.nodes.len()];
         for id in self.order() {
@@ -62,8 +64,8 @@ impl Graph<'_> {
         resource.is_some_and(|block| targets.iter().any(|target| target.may_contain(&block)))
     }
 
-    /// Returns for each node whether a plan for `targets` evaluates the node. Such a plan includes
-    /// the root outputs that depend on selected resources only.
+    /// Returns, indexed by node id, whether a plan with these `-target` addresses evaluates the
+    /// node. A root output is included if all resources that the output depends on are included.
     pub(crate) fn select(&self, targets: &[Target], providers: &[NodeId]) -> Vec<bool> {
         if targets.is_empty() {
             return vec![true; self.nodes.len()];
@@ -86,11 +88,12 @@ impl Graph<'_> {
         self.with_dependencies(start)
     }
 
-    /// Returns the managed resources and whole modules whose changes defer a data source.
+    /// Returns the managed resources and whole modules that a data source waits for. If any of them
+    /// has changes, the read is deferred until the apply.
     ///
-    /// A resource that the data source names counts by itself. Any other entry of `depends_on`, and
-    /// the `depends_on` of an enclosing module, count with all their dependencies. If the data
-    /// source has conditions, all its dependencies count.
+    /// A resource that the data source names is included without its dependencies. Other
+    /// `depends_on` entries, and those of enclosing module calls, are included with all their
+    /// dependencies. If the data source has conditions, all its dependencies are included.
     pub(crate) fn awaited_resources(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let is_resource = |id: &NodeId| self.nodes[*id].block().is_some();
@@ -123,10 +126,10 @@ impl Graph<'_> {
     }
 }
 
-/// Returns a set for modification, and charges for the copy if the set is shared.
+/// Like `Arc::make_mut`, but charges the memory budget if the set is shared and has to be copied.
 fn grow(set: &mut Resources) -> &mut BTreeSet<ConfigResource> {
     if Arc::strong_count(set) > 1 {
-        // The caller checks whether the budget is exhausted.
+        // Ignore an exhausted budget here, because the caller checks the budget afterwards.
         let _ = budget::retain(set.len() * size_of::<ConfigResource>());
     }
     Arc::make_mut(set)

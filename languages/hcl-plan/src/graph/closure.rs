@@ -34,8 +34,8 @@ impl Graph<'_> {
         closure
     }
 
-    /// Omits the dependencies of a managed resource, whose value is stored, and the dependencies
-    /// that only `depends_on` adds.
+    /// Returns the nodes that are needed to compute the value of `id`. Omits dependencies that come
+    /// only from `depends_on`, and those of a managed resource, whose value is read from the state.
     fn value_dependencies(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let module = &self.modules[node.module];
@@ -61,7 +61,8 @@ impl Graph<'_> {
         dependencies.filter(is_needed).collect()
     }
 
-    /// Returns the members of a body whose values come from a plugin's data source.
+    /// Returns the names of the arguments and nested blocks in `body` that depend on a data source,
+    /// directly or indirectly. Data sources of the built-in provider do not count.
     pub(crate) fn data_members(&self, module: ModuleId, body: &Template) -> BTreeSet<Name> {
         let is_data = |id: &NodeId| {
             self.nodes[*id].resource().is_some_and(|resource| {

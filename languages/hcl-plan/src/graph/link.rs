@@ -12,14 +12,16 @@ use super::{
 };
 use crate::report::Report;
 
-/// The module in which an expression is evaluated, and the special names that are defined.
+/// The context for resolving an expression's references: the enclosing module, and whether `count`,
+/// `each` and `self` are available.
 #[derive(Clone, Copy)]
 struct Names {
     module: ModuleId,
     count: bool,
     each: bool,
     has_self: bool,
-    /// Whether the expression may name the object that contains the expression.
+    /// Whether the expression may refer to its own block without forming a cycle, as the validation
+    /// of a variable does.
     own: bool,
 }
 
@@ -67,7 +69,9 @@ impl Graph<'_> {
         }
     }
 
-    /// Returns the node that depends on `id` without a reference.
+    /// Returns the node that must wait for `id` even without referencing `id`. For an `import`
+    /// block, this is the imported resource. For most other nodes, this is the `Close` node, which
+    /// marks the completion of the enclosing module.
     fn implicit_dependent(&self, id: NodeId, report: &Report) -> Option<NodeId> {
         let module = &self.modules[self.nodes[id].module];
         match &self.nodes[id].kind {

@@ -41,11 +41,13 @@ pub(crate) struct Graph<'a> {
     pub(crate) modules: Vec<ModuleSymbols<'a>>,
     pub(crate) nodes: Vec<Node<'a>>,
     pub(crate) providers: BTreeMap<ProviderConfigAddress, NodeId>,
-    /// Every node, after its dependencies. Independent resources are adjacent.
+    /// All nodes in dependency order, grouped so that independent resources share a stage.
     pub(crate) stages: Vec<Stage>,
 }
 
-/// Nodes to evaluate in order, followed by resources that do not depend on each other.
+/// A group of graph nodes that are evaluated together. The non-resource nodes in `values`, such as
+/// locals, are evaluated first, in order. The `resources` are independent of each other, and are
+/// then evaluated as a batch.
 #[derive(Default)]
 pub(crate) struct Stage {
     pub(crate) values: Vec<NodeId>,
@@ -69,15 +71,17 @@ pub(crate) struct Node<'a> {
     pub(crate) module: ModuleId,
     pub(crate) kind: NodeKind<'a>,
     pub(crate) dependencies: Vec<NodeId>,
-    /// The dependencies from `depends_on`. For a data source, also the managed resources that its
-    /// arguments refer to.
+    /// The dependencies whose pending changes can postpone a data source's read until the apply.
+    /// These are the `depends_on` entries and, for a data source, the managed resources that its
+    /// arguments reference.
     awaited: Vec<NodeId>,
 }
 
 pub(crate) enum NodeKind<'a> {
     /// Determines the instances of the module. Every other node of the module depends on this node.
     Expand,
-    /// Depends on every node of the module, and yields the value of the whole module call.
+    /// Marks the completion of a module. Depends on the module's other nodes, and evaluates to the
+    /// value of `module.NAME` in the calling module.
     Close,
     Variable(&'a Variable),
     Local(&'a Local),
@@ -86,7 +90,8 @@ pub(crate) enum NodeKind<'a> {
     Import(&'a Import),
     Provider(Box<ProviderNode<'a>>),
     Resource(Box<ResourceNode<'a>>),
-    /// A resource whose schema is not loaded, because of an error or for the console.
+    /// A resource without a schema, because loading the schema failed or the graph is for the
+    /// console.
     UntypedResource(&'a Resource),
 }
 
@@ -98,7 +103,8 @@ pub(crate) struct ProviderNode<'a> {
 
 pub(crate) enum ProviderBody {
     Written(Template),
-    /// The value of a missing or empty block, and the required arguments that are missing.
+    /// The `provider` block is missing or empty. Holds the resulting configuration, and the names
+    /// of the required arguments that are unset.
     Empty(Value, Vec<String>),
 }
 
@@ -109,7 +115,9 @@ pub(crate) struct ResourceNode<'a> {
     /// The bodies of the `provisioner` and `connection` blocks.
     pub(crate) provisioning: Vec<Template>,
     pub(crate) provider: NodeId,
-    /// The instance key in a `providers` argument, and the module that the call creates.
+    /// Set if a `module` block passes this resource's provider with an instance key, as in
+    /// `providers = { aws = aws.by_region[each.key] }`. Holds the key expression and the called
+    /// module.
     pub(crate) passed_key: Option<(&'a Expr, ModuleId)>,
     pub(crate) provider_meta: Option<Value>,
 }
@@ -181,7 +189,8 @@ impl ResourceNode<'_> {
 }
 
 impl<'a> Node<'a> {
-    /// Returns the block of a resource of any mode.
+    /// Returns the node's `resource`, `data` or `ephemeral` block, or `None` for other kinds of
+    /// nodes.
     pub(crate) fn block(&self) -> Option<&'a Resource> {
         match &self.kind {
             NodeKind::Resource(resource) => Some(resource.block),

@@ -9,7 +9,9 @@ use crate::report::Report;
 const MAX_LISTED_NODES: usize = 20;
 
 impl Graph<'_> {
-    /// Puts each node in the earliest possible stage. Returns `None` if the graph has a cycle.
+    /// Sorts the nodes topologically into stages, which are evaluated in sequence. Each node goes
+    /// into the earliest stage that its dependencies allow. Returns `None` if the graph has a
+    /// cycle.
     pub(super) fn schedule(&self, report: &Report) -> Option<Vec<Stage>> {
         let count = self.nodes.len();
         let mut dependents = vec![Vec::new(); count];
@@ -46,8 +48,8 @@ impl Graph<'_> {
         (done == count).then_some(stages)
     }
 
-    /// A node that is still waiting has a dependency that is waiting, so following such
-    /// dependencies leads to a cycle.
+    /// Reports the cycles among the nodes that could not be scheduled. Each such node has an
+    /// unscheduled dependency, so following those dependencies always leads to a cycle.
     fn report_cycles(&self, waiting: &[usize], report: &Report) {
         let mut visited = vec![false; self.nodes.len()];
         for start in (0..self.nodes.len()).filter(|id| waiting[*id] > 0) {

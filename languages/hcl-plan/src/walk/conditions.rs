@@ -14,7 +14,8 @@ use crate::changes::{CheckKind, CheckResult, CheckStatus, InstanceCheck};
 use crate::graph::{NodeId, NodeKind};
 use crate::scope::InstanceScope;
 
-/// The results so far, by the address of the block and then of the instance.
+/// The results of the conditions checked so far, keyed by block address and kind, and then by
+/// instance address.
 #[derive(Default)]
 pub(super) struct Results(BTreeMap<(String, CheckKind), BTreeMap<String, InstanceCheck>>);
 
@@ -121,7 +122,8 @@ impl Walk<'_> {
         instances.insert(result.address.clone(), result);
     }
 
-    /// Lists every selected block that has conditions, because a block may have no instances.
+    /// Adds an empty result for every selected block that has conditions, so that a block without
+    /// instances is still listed.
     pub(super) fn declare_checks(&mut self) {
         for id in (0..self.selected.len()).filter(|id| self.selected[*id]) {
             if let Some(block) = self.checked_block(id).filter(|_| self.mode == Mode::Plan) {
@@ -130,7 +132,8 @@ impl Walk<'_> {
         }
     }
 
-    /// Removes a deferred block from the results, where the block would appear to have passed.
+    /// Removes a deferred block from the check results. Its empty result would otherwise count as a
+    /// pass.
     pub(super) fn omit_check(&mut self, id: NodeId) {
         if let Some(block) = self.checked_block(id) {
             self.checks.get_mut().0.remove(&block);
@@ -148,7 +151,8 @@ impl Walk<'_> {
         Some((self.graph.describe(id).0, kind))
     }
 
-    /// Records the failure of a `check` block's data source.
+    /// Marks the `check` block named `check` as failed, because its nested data source could not be
+    /// read.
     pub(super) fn fail_check(&self, check: &str, module: &ModuleInstance) {
         let name = format!("check.{check}");
         let result = InstanceCheck {
@@ -181,7 +185,8 @@ fn qualified(module: impl Display, name: impl Display) -> String {
     }
 }
 
-/// Returns the result of a condition, or `None` if unknown, and the error message.
+/// Evaluates the `condition` and `error_message` arguments of a condition block. The boolean is
+/// `None` if the condition's value is unknown.
 fn operands(
     condition: &Condition,
     scope: &InstanceScope<'_>,

@@ -62,14 +62,16 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns the resources that the data source awaits and that have changes.
+    /// Returns the resources with planned changes that the data source `id` must wait for. Such
+    /// changes can postpone the read until the apply.
     fn pending_resources(&self, id: NodeId) -> Vec<NodeId> {
         let mut awaited = self.graph.awaited_resources(id);
         awaited.retain(|other| !self.changed[*other].is_empty());
         awaited
     }
 
-    /// A resource in the same module delays a read only by changes in the same module instance.
+    /// Returns whether the changes of the resource `other` delay this data source's read. If both
+    /// are in the same module, only changes in the same module instance count.
     fn delays(&self, other: NodeId, task: &InstanceTask<'a>) -> bool {
         self.graph.nodes[other].module != task.detail.site.module
             || self.changed[other].contains(&task.address.module)

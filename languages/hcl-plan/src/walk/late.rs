@@ -1,4 +1,5 @@
-//! Evaluates only the nodes that a late input needs.
+//! Evaluates a late input, such as an ephemeral or write-only value that the plan could not store.
+//! Visits only the nodes that the value needs.
 
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey};
@@ -13,7 +14,7 @@ use crate::graph::{ModuleId, NodeId, NodeKind, ProviderBody};
 use crate::late::{LateError, LateRequest, LateTarget};
 use crate::scope::Site;
 
-/// Some members of the body of a provider or resource instance.
+/// Selected arguments and nested blocks of a provider or resource instance.
 struct Members<'a> {
     body: &'a Template,
     names: &'a [Name],
@@ -22,7 +23,8 @@ struct Members<'a> {
 }
 
 impl<'a> Walk<'a> {
-    /// Returns the value of the target, which may be unknown. Errors of other nodes are reported.
+    /// Evaluates `request.target` and its dependencies during the apply, and returns the target's
+    /// value, which may be unknown. Errors in the dependencies are added to the walk's diagnostics.
     pub(crate) fn evaluate_late(mut self, request: &'a LateRequest) -> Result<Value, LateError> {
         (self.late, self.values.is_applying) = (Some(request), true);
         let module = self
@@ -109,7 +111,8 @@ impl<'a> Walk<'a> {
         value.map_err(LateError::Failed)
     }
 
-    /// Evaluates `start` and its dependencies, and returns the module instance of the target.
+    /// Evaluates the nodes in `start` and, transitively, the nodes that their values need. Returns
+    /// the module instance that contains `request.target`.
     fn run_closure(
         &mut self,
         request: &LateRequest,
@@ -135,7 +138,9 @@ impl<'a> Walk<'a> {
         site.ok_or(LateError::Undeclared)
     }
 
-    /// Gives managed resources their stored values, and reads the other resources.
+    /// Evaluates a batch of resource nodes during the apply. Managed resources take their values
+    /// from `LateRequest::objects`. Data sources and ephemeral resources are read from their
+    /// providers.
     pub(super) fn read_resources(&mut self, mut batch: Vec<NodeId>) {
         let (graph, Some(request)) = (self.graph, self.late) else {
             return;
@@ -153,8 +158,9 @@ impl<'a> Walk<'a> {
         self.plan_resources(&batch);
     }
 
-    /// Returns whether `site` is in another instance of a module call that contains the target.
-    /// The dependencies of that instance may not exist yet, so nothing is read for the instance.
+    /// Returns whether `site` is within a sibling of the target's module instance, such as
+    /// `module.a[1]` for a target in `module.a[0]`. Nothing is read in a sibling, because its
+    /// dependencies may not exist yet.
     pub(super) fn is_beside_late_target(&self, site: Site) -> bool {
         self.late.is_some_and(|request| {
             let (target, own) = (request.target.module(), &self.values.module(site).address);

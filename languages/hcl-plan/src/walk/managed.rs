@@ -61,7 +61,8 @@ impl<'a> Walk<'a> {
         let mut reason = self.requested_replacement(task)?;
         if let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) {
             let prior = prior.value.unmark_deep().0;
-            // The legacy SDK may plan values that differ from the configuration that it received.
+            // Apply `ignore_changes` again to the planned value, because a provider with the legacy
+            // SDK may plan values that differ from the configuration it received.
             if planned.legacy_type_system {
                 value = match &block.lifecycle.ignore_changes {
                     IgnoreChanges::All => prior.clone(),
@@ -172,7 +173,8 @@ fn computed_step(accessor: &AccessorKind, scope: &InstanceScope<'_>) -> Result<S
         .ok_or_else(|| Diagnostic::error("invalid key in `replace_triggered_by`"))
 }
 
-/// Requests a plan from the prior object. A tainted object is planned as a creation.
+/// Builds the provider's first plan request for a managed instance; a replacement needs a second
+/// request. A tainted object is left out, so that the provider plans a creation.
 fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     if task.address.resource.mode != ResourceMode::Managed {
         return None;
@@ -181,7 +183,8 @@ fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     Some(task.plan_request(prior, effective_config(task).unmark_deep().0))
 }
 
-/// Returns the configuration after `ignore_changes`. Ignored parts have the prior object's marks.
+/// Returns the instance's configuration with `ignore_changes` applied: each ignored argument takes
+/// its value, and its sensitivity, from the existing object.
 fn effective_config(task: &InstanceTask<'_>) -> Value {
     let Some(prior) = task.prior.as_ref().filter(|prior| !prior.tainted) else {
         return task.config.clone();
@@ -192,7 +195,9 @@ fn effective_config(task: &InstanceTask<'_>) -> Value {
     }
 }
 
-/// Requests a plan for the new object of a replacement, to which `ignore_changes` does not apply.
+/// If the first plan requires a replacement, builds a second request that plans the new object as a
+/// creation, without applying `ignore_changes`. A tainted object needs no second request, because
+/// its first plan was already a creation.
 fn replacement_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     let is_needed =
         task.detail.change.as_ref()?.action.is_replace() && !task.prior.as_ref()?.tainted;
@@ -214,7 +219,8 @@ fn differs(before: &Value, after: &Value, path: &Path) -> bool {
     }
 }
 
-/// A change of sensitivity is an update, because the state records the marks.
+/// Returns whether both the values and their sensitive marks are equal. The state records the
+/// marks, so a change of sensitivity alone is an update.
 fn is_unchanged(before: &Value, after: &Value) -> bool {
     is_equal(before, after) && before.marked_paths() == after.marked_paths()
 }

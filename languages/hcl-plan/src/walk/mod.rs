@@ -49,14 +49,17 @@ const BYTES_PER_VALUE: usize = 48;
 /// The purpose of a walk.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
-    /// Nothing is expanded, and variables, resources and module outputs are unknown.
+    /// Validates each block once, without expanding `count` or `for_each`. Variables, resources and
+    /// module outputs evaluate to unknown values.
     Validate,
     Plan,
-    /// Resources have the values of the refreshed state, which configure the providers.
+    /// Plans the deletion of all objects. Resources still evaluate to their refreshed state,
+    /// because provider configurations may reference them.
     Destroy,
     /// Resources have the values of the stored state, and no provider is configured.
     Console,
-    /// Managed resources have the values of the stored state, and only some nodes are evaluated.
+    /// Evaluates a `LateRequest` during the apply. Only the nodes that the requested value needs
+    /// are visited, and managed resources evaluate to their stored state.
     Late,
 }
 
@@ -69,7 +72,7 @@ pub(crate) struct Walk<'a> {
     values: Values,
     /// Whether the walk evaluates each node.
     selected: Vec<bool>,
-    /// Whether each node is skipped in the omitted module instances.
+    /// Whether each node is in its module's interior, the part that an incremental plan may skip.
     is_interior: Vec<bool>,
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
@@ -77,17 +80,20 @@ pub(crate) struct Walk<'a> {
     /// Number of resource and module instances so far.
     instance_count: Cell<usize>,
     providers: BTreeMap<(NodeId, InstanceKey), Arc<ProviderInstance>>,
-    /// The stored objects that no instance of the configuration has claimed.
+    /// The stored objects that have not been matched with an instance in the configuration.
     unclaimed: BTreeMap<InstanceAddress, MovedObject>,
-    /// The addresses that `unclaimed` initially has for each resource block.
+    /// The addresses of all stored objects by resource block, including the objects already
+    /// matched.
     stored: BTreeMap<ConfigResource, Vec<InstanceAddress>>,
     imports: BTreeMap<InstanceAddress, imports::PendingImport>,
-    /// For each node, the module instances in which the resource has changes. The node of a
-    /// whole module has the changes of the resources that the module no longer declares.
+    /// For each resource node, the module instances in which the resource has changes. A resource
+    /// that was removed from the configuration has no node, so its deletion is recorded on the
+    /// module's `Close` node.
     changed: Vec<BTreeSet<ModuleInstance>>,
     /// The positions of the updates and replacements in `plan.resources`.
     modified: BTreeMap<InstanceAddress, usize>,
-    /// In a destroy plan, the objects that are already refreshed.
+    /// In a destroy plan, the objects that have been refreshed and whose deletion is still to be
+    /// planned.
     doomed: Vec<task::Task<'a, ()>>,
     create_before_destroy: Vec<bool>,
     checks: RefCell<conditions::Results>,
@@ -138,13 +144,15 @@ impl<'a> Walk<'a> {
         self.values
     }
 
-    /// Evaluates every node, but leaves the provider's validation of `stored` blocks to the plan.
+    /// Validates every node, but skips provider validation for `stored`, the resource blocks that
+    /// have objects in the state. The plan that follows validates those blocks.
     pub(crate) fn evaluate_except(mut self, stored: impl Iterator<Item = ConfigResource>) {
         self.stored.extend(stored.map(|block| (block, Vec::new())));
         self.run();
     }
 
-    /// Plans the changes to `objects`. `providers` are the nodes that deletions need.
+    /// Plans the changes to `objects`. `providers` are the provider nodes that must be configured
+    /// in order to delete stored objects.
     pub(crate) fn plan(
         mut self,
         refactorings: &Refactorings<'_>,
@@ -190,7 +198,8 @@ impl<'a> Walk<'a> {
         needed.collect()
     }
 
-    /// Records the properties of blocks that follow from the graph alone.
+    /// Records in the plan which resource blocks use `create_before_destroy`, and which are
+    /// included only as dependencies of a `-target`.
     fn describe_blocks(&mut self) {
         let blocks = self.graph.order();
         for (id, block) in blocks.filter_map(|id| Some((id, self.graph.config_resource(id)?))) {
@@ -236,7 +245,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// A plan skips the dependents of a failed node. Otherwise, the failed value is unknown.
+    /// Returns whether to evaluate a node, and marks the node as failed if not. When planning, the
+    /// dependents of a failed node are skipped. Validation and the console evaluate them, with an
+    /// unknown value for the failed node.
     fn is_ready(&mut self, id: NodeId) -> bool {
         let mut dependencies = self.graph.nodes[id].dependencies.iter();
         let is_planning = matches!(self.mode, Mode::Plan | Mode::Destroy | Mode::Late);
@@ -289,7 +300,7 @@ impl<'a> Walk<'a> {
         InstanceScope::new(self.graph, &self.values, site)
     }
 
-    /// Reports an error in the module instance of `scope`.
+    /// Returns the value of `result`, or reports its error for the module instance of `scope`.
     fn accept<T>(&self, scope: &InstanceScope<'_>, result: Result<T, Diagnostic>) -> Option<T> {
         let report = |error: Diagnostic| self.report.push(error.in_module(scope.module()));
         result.map_err(report).ok()

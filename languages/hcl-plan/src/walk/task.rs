@@ -1,4 +1,4 @@
-//! A resource instance on its way through the steps of a batch.
+//! Tracks a resource instance while its batch is evaluated, refreshed and planned.
 
 use std::rc::Rc;
 use std::sync::Arc;
@@ -21,11 +21,12 @@ use crate::report::mask;
 use crate::scope::Site;
 use crate::state::StateObject;
 
-/// Maximum number of requests in a call of the providers. Bounds the memory for requests, and the
-/// work that is done after too many errors.
+/// Maximum number of requests per call of a `Providers` method. Limits the memory for requests, and
+/// the work that is wasted after the error limit is reached.
 const REQUESTS_PER_CALL: usize = 1024;
 
-/// An instance with its provider. `D` holds the data of an instance that is declared.
+/// A resource instance with its provider. `D` is `Declared` for an instance in the configuration,
+/// and `()` for an object to delete.
 pub(super) struct Task<'a, D> {
     pub(super) address: InstanceAddress,
     pub(super) previous_address: Option<InstanceAddress>,
@@ -34,11 +35,13 @@ pub(super) struct Task<'a, D> {
     /// `None` if the resource block no longer exists.
     pub(super) resource: Option<&'a ResourceNode<'a>>,
     pub(super) prior: Option<StateObject>,
-    /// The evaluated body with its marks. Unknown before the evaluation, and for a deletion.
+    /// The instance's evaluated arguments and nested blocks, including marks such as sensitivity.
+    /// Unknown until they are evaluated, and always unknown for an object to delete.
     pub(super) config: Value,
     /// Whether an error excludes the instance from the remaining steps.
     pub(super) failed: bool,
-    /// Whether the instance needs no provider call.
+    /// Whether to skip provider calls for the instance. Set if the instance is known to be up to
+    /// date or, during validation, if the following plan will validate the instance.
     pub(super) is_settled: bool,
     pub(super) detail: D,
 }
@@ -53,7 +56,8 @@ pub(super) struct Declared<'a> {
     pub(super) import_id: Option<String>,
     /// The planned change of a managed instance, or the deferred read of a data source.
     pub(super) change: Option<Box<ResourceChange>>,
-    /// The value for references. Unknown until the instance is planned or read.
+    /// The value that expressions see when they reference this instance. Unknown until the instance
+    /// has been planned or read.
     pub(super) value: Value,
 }
 
@@ -140,7 +144,10 @@ pub(super) fn provider_object(object: &StateObject) -> ProviderObject {
 }
 
 impl<'a> Walk<'a> {
-    /// Sends a request for each task that needs one, and passes on the successful responses.
+    /// Makes batched provider calls for `tasks`, skipping those that have failed or are up to date.
+    ///
+    /// `request` builds a task's request, or returns `None` if no call is needed. `send` sends a
+    /// batch, and `accept` receives each successful response.
     pub(super) fn call<D, R, T>(
         &self,
         tasks: &mut [Task<'a, D>],
@@ -165,7 +172,8 @@ impl<'a> Walk<'a> {
                     let declared = task
                         .resource_type
                         .mark(&task.config, &task.resource_type.null);
-                    // An error may also quote the provider's credentials.
+                    // Mask the secrets of the provider configuration too, because an error may
+                    // quote credentials.
                     let provider = self.plan.provider_configs.get(&task.provider).cloned();
                     let own = [declared, task.prior_value().clone()];
                     Value::tuple(own.into_iter().chain(provider))
@@ -200,8 +208,9 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// Converts the diagnostics of a response, and locates them in the body that the request came from.
-/// Providers quote arguments, so the marked strings of `secrets` are masked.
+/// Converts a provider's errors and warnings to diagnostics that point to the source of the block,
+/// `template`. A provider may quote argument values, so every sensitive string in `secrets` is
+/// masked in the messages.
 pub(super) fn translate(
     failed: bool,
     diagnostics: Vec<ProviderDiagnostic>,

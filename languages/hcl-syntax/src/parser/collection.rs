@@ -16,7 +16,8 @@ pub(super) struct ForHeader {
 }
 
 impl ForHeader {
-    /// Returns the tuple form that yields `value` for every element.
+    /// Completes this header to the expression `[for ... in ... : value]`, without an `if`
+    /// condition.
     pub(super) fn yielding(self, value: Expr) -> Box<For> {
         Box::new(For {
             key_var: self.key_var,
@@ -30,8 +31,8 @@ impl ForHeader {
     }
 }
 
-/// Turns a bare name into a string. A longer traversal could be meant as either a reference or a
-/// name, so its evaluation fails.
+/// Converts an unquoted object key such as `a` to a string. A key such as `a.b` could be a
+/// reference or a literal name, so evaluating that key fails.
 fn object_key(written: Expr) -> Expr {
     let kind = match written.kind() {
         ExprKind::Null => ExprKind::String("null".into()),

@@ -14,8 +14,8 @@ pub(super) struct Parser<'a> {
     source: &'a Source,
     /// The text being parsed: the whole source, or the decoded text of a JSON string.
     pub(super) text: &'a str,
-    /// Bytes of the source that `text` came from. Escapes in a JSON string shift the spans within
-    /// that string.
+    /// The byte range of the source that `text` came from. If `text` was decoded from a JSON string
+    /// with escapes, spans within this range are approximate.
     window: (usize, usize),
     pub(super) at: usize,
     pub(super) depth: usize,
@@ -95,8 +95,8 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Returns the text from the next token onwards, without moving. Spans therefore never end in
-    /// white space.
+    /// Returns the remaining text, starting at the next token. The cursor does not advance over the
+    /// skipped white space, so a span that ends at the cursor has no trailing white space.
     pub(super) fn peek(&self) -> &'a str {
         &self.text[self.token_start()..]
     }
@@ -199,7 +199,8 @@ impl<'a> Parser<'a> {
         Box::new(error.at(&self.span(start, end)))
     }
 
-    /// Runs `parse` a level deeper, with the given treatment of line breaks.
+    /// Runs `parse` with the nesting depth increased by one, or fails at `MAX_DEPTH`. If
+    /// `multiline` is set, line breaks count as white space during `parse`.
     pub(super) fn nested<T>(
         &mut self,
         multiline: bool,
@@ -222,7 +223,8 @@ impl<'a> Parser<'a> {
     }
 }
 
-/// Rejects a tree that is too high. A chain of operators grows a tree without any nesting.
+/// Rejects an expression tree that is too deep. Limiting nesting is not enough, because a flat
+/// chain such as `a + b + c` also deepens the tree.
 pub(super) fn within_limit(expr: Expr) -> Parsed<Expr> {
     if expr.height() > MAX_DEPTH {
         return Err(too_deep(expr.span()));

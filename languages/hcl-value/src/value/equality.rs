@@ -15,7 +15,7 @@ impl PartialEq for Value {
         match (self.data(), other.data()) {
             _ if Arc::ptr_eq(&self.node, &other.node) => true,
             (Data::Number(a), Data::Number(b)) => a.is_equivalent(b),
-            // The types of tuples and objects follow from their children.
+            // Skip comparing the types: tuples or objects with equal children have equal types.
             (a @ (Data::Tuple(_) | Data::Object(_)), b) => a == b,
             (a, b) => self.ty() == other.ty() && a == b,
         }
@@ -38,7 +38,8 @@ impl Value {
         }
         let steps = self.size().min(other.size()) / budget::KEYS_PER_STEP;
         if steps > 0 && !Arc::ptr_eq(&self.node, &other.node) {
-            // An exhausted budget stays exhausted, so the caller's next charge reports the failure.
+            // Charge the comparison to the evaluation budget. This method cannot return an error,
+            // but an exhausted budget stays exhausted, so the caller's next charge fails.
             let _ = budget::spend(steps);
         }
         let (a, b) = (self.ty(), other.ty());
@@ -51,7 +52,11 @@ impl Value {
         }
     }
 
-    /// Compares two values if either is null or unknown.
+    /// Handles the cases of `==` in which an operand is null or unknown.
+    ///
+    /// Returns `Some(Some(result))` if the result is certain, and `Some(None)` if the result is
+    /// unknown. Returns `None` if both operands are known and non-null, and so need an ordinary
+    /// comparison.
     fn equals_as_null_or_unknown(&self, other: &Self) -> Option<Option<bool>> {
         Some(match (self.data(), other.data()) {
             (Data::Unknown(_), Data::Unknown(_)) => None,
@@ -75,7 +80,8 @@ impl Value {
                     (a.equals_as_null_or_unknown(b)).unwrap_or_else(|| a.equals_with_same_type(b))
                 });
                 match self.ty().is_sequence() {
-                    // As in OpenTofu, an unknown element hides the differences that follow.
+                    // As in OpenTofu, stop at the first unknown comparison, even if later elements
+                    // differ.
                     true => results.find(|result| *result != Some(true)),
                     false => results.min_by_key(|result| (*result != Some(false), *result)),
                 }
@@ -92,7 +98,8 @@ impl Value {
     }
 }
 
-/// Returns `true` if an unknown value of type `ty` within `range` cannot become `known`.
+/// Returns `true` if an unknown value can never equal `known`, because `known` does not fit the
+/// unknown value's type `ty` or its constraints `range`.
 fn excludes(range: &Refinement, ty: &Type, known: &Value) -> bool {
     match known.data() {
         Data::Null => range.not_null,

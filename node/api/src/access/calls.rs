@@ -33,16 +33,18 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         "anneal.v1.Stacks",
         &[
             ("Submit", InNamespace(Operator)),
-            // A preview reads real objects. The handler restricts and redacts it for a planner.
+            // A preview reads real objects. For a caller with only the planner role, the handler
+            // restricts the preview and redacts the result.
             ("Preview", InNamespace(Planner)),
-            // Validation queries cloud APIs.
+            // The viewer role is not enough, because validating a template queries cloud APIs.
             ("Validate", InNamespace(Planner)),
             ("Delete", InNamespace(Operator)),
             ("Pause", InNamespace(Operator)),
             ("Resume", InNamespace(Operator)),
             ("Cancel", InNamespace(Operator)),
             ("Rollback", InNamespace(Operator)),
-            // A check can trigger the repair of drift.
+            // A drift check requires the operator role, because the check can trigger repairs that
+            // modify objects.
             ("Check", InNamespace(Operator)),
             ("Show", InNamespace(Viewer)),
             ("List", InNamespace(Viewer)),
@@ -62,7 +64,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("DeleteSnapshot", InNamespace(Operator)),
             ("ListHeld", InNamespace(Viewer)),
             ("Approve", InNamespace(Operator)),
-            // Like a preview, the check reads real objects and returns their values.
+            // Requires the operator role, because drift detection reads real objects and returns
+            // their values.
             ("DetectDrift", InNamespace(Operator)),
         ],
     ),
@@ -126,8 +129,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         &[
             ("WhoAmI", InAnyNamespace(Viewer)),
             ("SignIn", InAnyNamespace(Viewer)),
-            // The handler prevents a namespace administrator from granting access to other
-            // namespaces.
+            // An administrator of any namespace may call this RPC. The RPC handler then checks that
+            // the new token grants no access to other namespaces.
             ("CreateToken", InAnyNamespace(Admin)),
             ("RevokeToken", InAnyNamespace(Admin)),
             ("List", InAnyNamespace(Admin)),
@@ -137,11 +140,13 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Namespaces",
         &[
-            // A policy also binds the administrators of its namespace.
+            // Requires a cluster-wide administrator, because a policy also restricts the
+            // administrators of its namespace.
             ("SetPolicy", InAllNamespaces(Admin)),
             ("UnsetPolicy", InAllNamespaces(Admin)),
             ("Get", InNamespace(Viewer)),
-            // The handler lists only the namespaces that the caller may read.
+            // A role in any namespace is enough, because the RPC handler filters the result to the
+            // namespaces that the caller may read.
             ("List", InAnyNamespace(Viewer)),
         ],
     ),
@@ -152,7 +157,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("List", InNamespace(Viewer)),
             ("Show", InNamespace(Viewer)),
             ("Approve", InNamespace(Operator)),
-            // The handler lets a planner reject only its own plans.
+            // The handler lets a caller with only the planner role reject only their own plans.
             ("Reject", InNamespace(Planner)),
             ("Apply", InNamespace(Operator)),
         ],
@@ -160,7 +165,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Secrets",
         &[
-            // A credential can redirect every provider of the namespace, without a reviewed plan.
+            // Requires an administrator, because changing a credential can redirect every provider
+            // in the namespace without a reviewed plan.
             ("Set", InNamespace(Admin)),
             ("Delete", InNamespace(Admin)),
             ("List", InNamespace(Viewer)),
@@ -171,7 +177,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Webhooks",
         &[
-            // A webhook sends requests from a member, regardless of the namespace's policy.
+            // Requires a cluster-wide administrator, because a webhook makes a member send network
+            // requests that the namespace's policy does not restrict.
             ("Add", InAllNamespaces(Admin)),
             ("Remove", InAllNamespaces(Admin)),
             ("Test", InNamespace(Admin)),
@@ -220,7 +227,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         "grpc.health.v1.Health",
         &[("Check", Public), ("Watch", Public), ("List", Public)],
     ),
-    // The protocol schema is public.
+    // gRPC reflection needs no authentication, because the protocol schema is not secret.
     (
         "grpc.reflection.v1.ServerReflection",
         &[("ServerReflectionInfo", Public)],
@@ -254,8 +261,9 @@ mod tests {
 
     use super::*;
 
-    /// The health and reflection services come from a library, so they are covered by the
-    /// integration test of the permission table instead.
+    /// The permission table must list exactly the RPCs in the protocol descriptors. The `grpc.*`
+    /// health and reflection services come from a library and are excluded here; an integration
+    /// test covers them.
     #[test]
     fn permission_table_matches_protocol_descriptors() {
         let all = DescriptorPool::decode(anneal_proto::DESCRIPTORS).expect("descriptors");

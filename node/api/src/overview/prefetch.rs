@@ -17,8 +17,8 @@ use super::{OverviewCache, SharedCacheEntry, is_nearly_complete};
 struct PrefetchedStack {
     /// Pins the cache entry, so that overviews of other stacks cannot evict the layout.
     _entry: SharedCacheEntry,
-    /// Smallest resource count observed since the prefetch. Resources added beyond this count are
-    /// missing from the layout.
+    /// The stack's smallest resource count since its graph layout was computed. Growth is measured
+    /// from this count, because resources added since then are missing from the layout.
     min_resources: u64,
 }
 
@@ -48,8 +48,9 @@ impl OverviewCache {
             changed = loop {
                 match changes.recv().await {
                     Ok(changes) if changes.all => break None,
-                    // A stack can shrink or disappear without being listed in `names`, so this
-                    // shortcut is safe only while no stack is tracked.
+                    // Skip a change that names no stack, but only while no layout is prefetched. A
+                    // prefetched stack must be checked after every change, because it can shrink or
+                    // disappear without being listed in `names`.
                     Ok(changes) if changes.names.is_empty() && prefetched.is_empty() => {}
                     Ok(changes) => break Some(changes.names.keys().copied().collect()),
                     Err(RecvError::Lagged(_)) => break None,

@@ -70,13 +70,13 @@ struct PartialExplanation {
 /// A single reason in an explanation.
 struct Entry {
     reason: v1::Reason,
-    /// The failed attempt whose error message completes the reason.
+    /// Where to look up the provider's error message, which is later appended to this reason.
     error: Option<ErrorSource>,
     needs_approval: bool,
 }
 
 enum ErrorSource {
-    /// A resource and its current instance.
+    /// Look up the last error of this resource or of its current instance.
     Resource(ResourceId, Option<InstanceId>),
     ReplacedInstance(InstanceId),
 }
@@ -106,7 +106,7 @@ impl PartialExplanation {
 }
 
 impl Entry {
-    /// Builds an entry about the resource that the client asked about.
+    /// Creates an entry that names no resource, and so describes the subject of the request.
     fn new(messages: Vec<v1::CodedMessage>) -> Self {
         Self {
             reason: v1::Reason {
@@ -161,7 +161,8 @@ impl Explainer<'_> {
         entry
     }
 
-    /// Converts a wait reason to a message, with instructions if the object's state is unknown.
+    /// Converts a wait reason to a message. If Anneal cannot determine whether the object exists,
+    /// the message asks the operator to resolve the resource.
     fn message(&self, view: &ResourceView<'_>, wait: &WaitReason) -> Message {
         match (wait, self.state.stack(view.stack)) {
             (WaitReason::OnHold(instance), Some(stack)) => Message::ResolveRequired {
@@ -198,7 +199,8 @@ impl Explainer<'_> {
     }
 
     /// Follows the chain of dependencies from `id` to the root cause: a resource that waits for no
-    /// other. `path` is the chain to follow, if one leads to a failure.
+    /// other. `path` is the chain that leads to a failed resource. If `path` is empty, each step
+    /// follows the most important unsettled dependency.
     fn dependency_entries(&self, id: ResourceId, path: &[ResourceId]) -> Vec<Entry> {
         let steps = match path.is_empty() {
             true => MAX_CHAIN_DEPTH,
@@ -292,7 +294,8 @@ fn explain_resource(
     });
     let replaced: Vec<Entry> = replaced.collect();
     let mut entries = Vec::new();
-    // A resource is not "settled" in the user's sense while a replaced instance remains.
+    // Omit the "settled" entry while a replaced instance still awaits deletion, because a user
+    // would not consider the resource finished. Drift is reported regardless.
     let has_drift = drift_reason(view.current.as_ref()).is_some();
     if wait != WaitReason::Settled || has_drift || replaced.is_empty() {
         entries.push(explainer.resource_entry(&view, &wait));
@@ -348,7 +351,8 @@ fn blockers(state: &StateMachine, id: ResourceId, first: Option<ResourceId>) -> 
     named.map(|(_, name, _)| name.to_string()).collect()
 }
 
-/// Returns the most important unsettled dependency. Used when no dependency leads to a failure.
+/// Returns the unsettled dependency that `blocker_priority` ranks first. An explanation names this
+/// dependency if the resource's wait cannot be traced to a failure.
 fn first_blocker(state: &StateMachine, id: ResourceId) -> Option<ResourceId> {
     unsettled_dependencies(state, id).min().map(|(.., id)| id)
 }

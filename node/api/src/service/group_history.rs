@@ -1,5 +1,5 @@
-//! Reads the facts about a group that its resources do not show: whether a policy has scaled the
-//! group, and how often the group has been replaced.
+//! Reads the history of a resource group: whether a scaling policy has resized the group, and how
+//! often the group has been replaced. Neither can be derived from the group's resources.
 
 use anneal_definition::{
     ParameterValues,
@@ -18,8 +18,9 @@ pub(super) struct GroupHistory {
 }
 
 impl GroupHistory {
-    /// Returns the digest of the parameters that store the history of `name`, or `None` if `name`
-    /// cannot have a history. Most listings therefore do not read the parameters.
+    /// Returns the digest of the stack's parameters, in which the history of the group `name` is
+    /// stored. Returns `None` if `name` has no scaling policy or rolling update, and thus no
+    /// history. This spares most listings a read of the parameters.
     pub(super) fn source(state: &StateMachine, stack: StackId, name: &str) -> Option<Digest> {
         let has_policy = state.resource_named(stack, name).is_some_and(|group| {
             let key = RESOLVED_PREFIX.into();
@@ -31,7 +32,8 @@ impl GroupHistory {
         parameters.filter(|_| has_policy || marker.is_some())
     }
 
-    /// Reads the history of `group` from the result of [`Self::source`].
+    /// Reads the scaling and replacement history of `group` from the stack's parameters. `source`
+    /// is their digest, as returned by [`Self::source`].
     pub(super) fn read(
         replica: &Replica,
         source: Option<Digest>,
@@ -50,8 +52,10 @@ impl GroupHistory {
     }
 }
 
-/// Returns whether `fragment` belongs to a member that a rolling update has added. Heat reports
-/// such a nested stack as updated, because each later batch updates it.
+/// Returns whether the group member with the source `fragment` was added by a rolling update.
+///
+/// Heat reports such a member's nested stack as updated instead of created, because each later
+/// batch of the rolling update touches that stack again.
 pub(super) fn is_added_by_rollout(fragment: &str) -> bool {
     fragment.contains(ADDED_BY_ROLLOUT)
         && serde_json::from_str::<serde_json::Value>(fragment)

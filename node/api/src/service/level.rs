@@ -53,7 +53,8 @@ struct LevelEntry {
     action: Option<LastAction>,
     /// The hook at which the entry is waiting.
     hook: Option<Hook>,
-    /// The result of [`GroupHistory::source`].
+    /// Digest of the stack parameters that record whether this resource group was resized or
+    /// replaced. See [`GroupHistory::source`].
     history: Option<Digest>,
 }
 
@@ -64,8 +65,8 @@ struct NestedSummary {
     /// The first failed resource and its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
     are_new: bool,
-    /// Whether every managed object is marked unhealthy, which is the result of marking the
-    /// enclosing resource.
+    /// Whether every managed object is marked unhealthy. Marking a nested template or group
+    /// unhealthy marks all objects inside it.
     are_marked: bool,
     /// Whether at least one object is marked unhealthy.
     has_mark: bool,
@@ -229,8 +230,8 @@ fn next_entries(
         let (name, last) = match rest.split_once('/') {
             None => (name.clone(), name.clone()),
             Some(("", _)) => {
-                // Skip internal resources, which are recognized by an empty path segment in their
-                // name.
+                // Skip internal resources. Their names contain an empty path segment, as in
+                // `parent//name`.
                 after = Some(Text::from(format!("{path}/{MAX_CHAR}")));
                 continue;
             }
@@ -240,7 +241,8 @@ fn next_entries(
                 let is_known = state.resource_named(stack, &own).is_some()
                     || state.declared(stack, &own).is_some();
                 if is_known {
-                    // The entry was already listed under its own name.
+                    // Skip all resources nested under `own`. A resource named `own` exists, and its
+                    // entry has already been listed.
                     after = Some(last);
                     continue;
                 }

@@ -1,5 +1,5 @@
-//! Reads the outputs of a stack on behalf of another stack's submission, and finds the readers'
-//! changed sources.
+//! Lets a stack (the reader) use the outputs of another stack (its source), and finds the sources
+//! whose outputs have changed since they were read.
 //!
 //! Outputs are rendered exactly as for the `Outputs` call, so a submission can read no more than
 //! its caller can.
@@ -23,7 +23,8 @@ use bytes::Bytes;
 use super::Api;
 use crate::access::disclosure::Disclosure;
 
-/// Number of cached summaries at which the cache is cleared. A summary takes about 150 bytes.
+/// The cache of output summaries is cleared when it reaches this many entries. An entry takes about
+/// 150 bytes.
 const MAX_SUMMARIES: usize = 200_000;
 
 /// Summaries of parameter blobs, by digest, so that listing stacks and searching for a backend read
@@ -37,14 +38,14 @@ impl SummaryCache {
     }
 }
 
-/// The facts that connect a stack to other stacks.
+/// A stack's Terraform backend, and whether the stack reads the outputs of other stacks.
 #[derive(Clone)]
 struct Summary {
     backend: Option<Arc<str>>,
     has_sources: bool,
 }
 
-/// A stack that may be a source.
+/// A possible match when looking up the stack whose outputs a submission wants to read.
 struct Candidate {
     id: StackId,
     namespace: String,
@@ -115,8 +116,9 @@ impl Api {
         found.filter(|it| has_role(header, Role::Viewer, &it.namespace))
     }
 
-    /// Prefers the reader's namespace, so that a stack in another namespace cannot displace a
-    /// source by declaring the same backend.
+    /// Finds the stack that declares the Terraform backend `backend`, among those that the caller
+    /// may view. A match in the submission's own namespace wins, so that a stack in another
+    /// namespace cannot take its place by declaring the same backend.
     fn find_by_backend(
         &self,
         header: &v1::SubmitHeader,
@@ -150,7 +152,8 @@ impl Api {
         ))
     }
 
-    /// An output is sensitive if any part of it is masked for a viewer.
+    /// Returns the outputs of stack `id`, withholding sensitive outputs unless `reads_secrets` is
+    /// set. An output is sensitive if any part of it would be masked for a viewer.
     fn permitted_outputs(
         &self,
         id: StackId,
@@ -175,7 +178,7 @@ impl Api {
         permitted.collect()
     }
 
-    /// Returns the sources whose outputs differ from those that the stack `id` has read.
+    /// Returns the stacks whose outputs have changed since the stack `id` read them.
     pub(crate) fn changed_sources(&self, id: StackId) -> Vec<v1::ChangedSource> {
         let summary = self.summary(id).filter(|it| it.has_sources);
         let Some((_, values)) = summary.and_then(|_| self.parameter_values(id)) else {
@@ -183,7 +186,7 @@ impl Api {
         };
         let mut changed = Vec::<v1::ChangedSource>::new();
         for change in SourceStack::load_all(&values).filter_map(|it| self.source_change(&it)) {
-            // A reader can name the same source in several ways.
+            // Merge the entries for the same source stack, which can be referenced in several ways.
             let mut listed = changed.iter_mut();
             match listed.find(|it| it.namespace == change.namespace && it.name == change.name) {
                 Some(listed) => {

@@ -1,4 +1,5 @@
-//! Builds the `plan/` copy of a stack's files, and stages its differences from `apply/`.
+//! Prepares `plan/`, the copy of a stack's files in which plans run. After a plan, stages the files
+//! that differ from `apply/`, the copy in which actions run.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
@@ -27,7 +28,8 @@ pub(super) struct Copies<'a> {
     storage: Storage,
     upload: Upload<'a>,
     manifest: Manifest,
-    /// `None` if `apply/` is missing, belongs to another stack, or the stack has left this host.
+    /// The manifest of the upload in `apply/`. `None` if `apply/` is missing, belongs to another
+    /// stack, or the stack has left this host.
     previous: Option<Manifest>,
     /// The entries of `plan/` that were copied from the same path in `apply/`.
     inherited: Tree,
@@ -35,7 +37,8 @@ pub(super) struct Copies<'a> {
 }
 
 impl<'a> Copies<'a> {
-    /// `pin` is `None` unless the stack's current revision is pinned to this host.
+    /// Locks `plan/` and rebuilds it for `upload`. `pin` is `None` unless the stack's current
+    /// revision is pinned to this host.
     pub(super) fn prepare(
         storage: Storage,
         upload: Upload<'a>,
@@ -73,8 +76,11 @@ impl<'a> Copies<'a> {
         self.storage.mark_destroyed(&self.upload.stack)
     }
 
-    /// Returns the entries of `apply/` that outlast this upload, with their old paths, by their new
-    /// paths. An uploaded file that an apply has modified is kept until the user changes the file.
+    /// Returns the entries of `apply/` to carry over to the new upload, as a map from `new path` to
+    /// `(old path, entry)`.
+    ///
+    /// If an apply has modified an uploaded file, the modified version is kept until the user
+    /// uploads different content.
     fn survivors(&self) -> io::Result<BTreeMap<PathBuf, (PathBuf, Entry)>> {
         let mut survivors = BTreeMap::new();
         let Some(previous) = &self.previous else {
@@ -149,7 +155,8 @@ impl<'a> Copies<'a> {
         Ok(manifest.id)
     }
 
-    /// Returns whether the plan left an entry of `apply/` alone, or wrote the same content again.
+    /// Returns whether the entry at `path` in `plan/` still equals the entry that was copied from
+    /// `apply/`. A file that was rewritten with the same content and mode counts as equal.
     fn is_inherited(&self, path: &Path, entry: &Entry) -> bool {
         let digest = |top: &Path| {
             let file = tree::open(&top.join(path), self.upload.sandbox).ok()?;

@@ -1,9 +1,11 @@
-//! The part of a stack's head that refers to the working directory.
+//! Stores the host and the upload of the working directory in a stack's head, the part of its
+//! declaration that is not a resource.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-/// The location and the content of a stack's working directory.
+/// Ties a revision to its working directory: the host that stores the directory, and the upload
+/// that the directory must contain.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Pin {
     pub(crate) host: String,
@@ -12,7 +14,8 @@ pub(crate) struct Pin {
 }
 
 impl Pin {
-    /// Returns `None` if the stack with this head has no working directory.
+    /// Parses the pin from `head`, the JSON of a stack's declaration without its resources. Returns
+    /// `None` if the stack has no working directory.
     pub(crate) fn stored(head: &str) -> Option<Self> {
         serde_json::from_str(head).ok()
     }

@@ -1,7 +1,7 @@
-//! Gives the copies of a stack's files to the Unix user of the stack's namespace.
+//! Makes the namespace's Unix user the owner of a stack's `plan/` and `apply/` directories.
 //!
-//! The user owns each copy, but none of the directories above. The member reads and writes a copy
-//! only with the user's permissions, so a symbolic link in the copy gains the user nothing.
+//! The user does not own their parent directories. The member accesses the files only with that
+//! user's permissions, so the user cannot gain access to other files by planting a symbolic link.
 
 use std::fs::{self, DirBuilder, File, Permissions};
 use std::io;
@@ -23,7 +23,8 @@ pub(super) fn run_as<T>(sandbox: &Sandbox, work: impl FnOnce() -> io::Result<T>)
     sandbox.as_user(work).map_err(io::Error::other)?
 }
 
-/// Creates the top directory of a copy if necessary, and assigns the copy.
+/// Creates the directory `top` if necessary, and makes the sandbox's Unix user the owner of the
+/// whole tree.
 pub(super) fn create(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     DirBuilder::new()
         .recursive(true)
@@ -32,7 +33,8 @@ pub(super) fn create(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     assign(top, sandbox)
 }
 
-/// Lets the sandbox's user pass through `path` and its ancestors, `levels` directories in total.
+/// Makes `levels` directories traversable (mode 0711), from `path` upwards, so that the sandbox's
+/// Unix user can reach its files. Does nothing if the sandbox has no user.
 pub(super) fn allow_passage(path: &Path, levels: usize, sandbox: &Sandbox) -> io::Result<()> {
     for directory in path.ancestors().take(levels).filter(|_| sandbox.has_user()) {
         if fs::metadata(directory)?.mode() & 0o777 != TRAVERSABLE {
@@ -42,8 +44,9 @@ pub(super) fn allow_passage(path: &Path, levels: usize, sandbox: &Sandbox) -> io
     Ok(())
 }
 
-/// Gives a copy to the sandbox's user, or back to the member. The top directory changes last, so an
-/// interrupted transfer is resumed.
+/// Changes the owner of a copy to the sandbox's user, or to the member's user if the sandbox has
+/// none. The top directory changes last, so that the next call detects and resumes an interrupted
+/// transfer.
 pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     let Some(directory) = tree::if_exists(File::open(top))? else {
         return Ok(());
@@ -58,7 +61,8 @@ pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     directory.set_permissions(Permissions::from_mode(PRIVATE))?;
     let (uid, gid) = (Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
     for path in tree::scan(top)?.into_keys().chain([".".into()]) {
-        // The previous owner may still be replacing entries with links.
+        // Never follow symbolic links. The previous owner may still be running, and could replace
+        // an entry with a link that leads outside the copy.
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
         let entry = match openat2(&directory, &path, flags, Mode::empty(), resolve) {
@@ -66,7 +70,7 @@ pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
             opened => File::from(opened?),
         };
         let metadata = entry.metadata()?;
-        // A file with several hard links may also exist outside the copy.
+        // Skip a file with several hard links, because it may also exist outside the copy.
         if metadata.uid() == previous && (metadata.is_dir() || metadata.nlink() == 1) {
             chownat(&entry, "", uid, gid, AtFlags::EMPTY_PATH)?;
         }

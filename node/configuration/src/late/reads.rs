@@ -22,10 +22,12 @@ use crate::namespace;
 /// valid for 15 minutes.
 pub(super) const DATA_LIFETIME: Duration = Duration::from_secs(2 * 60);
 
-/// Number of replaced plugins whose ephemeral resources stay open for the calls that still run.
+/// Maximum number of old provider plugins that keep running after they are replaced. Provider calls
+/// in progress may still use the ephemeral resources that an old plugin opened.
 const MAX_RETIRED: usize = 4;
 
-/// The results of earlier reads. Dropping this value closes the ephemeral resources, and blocks.
+/// Cached results of data sources and ephemeral resources. Dropping the cache closes the ephemeral
+/// resources, which blocks the thread.
 #[derive(Default)]
 pub(super) struct Reads {
     results: BTreeMap<InstanceAddress, ReadResult>,
@@ -36,22 +38,25 @@ struct ReadResult {
     config: Value,
     value: Value,
     time: Instant,
-    /// The plugins that keep an ephemeral resource open. `None` for a data source.
+    /// The provider plugins that opened this ephemeral resource. Holding the reference keeps the
+    /// resource open. `None` for a data source.
     owner: Option<Arc<Plugins>>,
-    /// Whether a resource has used the value, which must then stay the same for other resources.
+    /// Whether a resource's arguments have used this value. If so, the value is not read again
+    /// during the apply, so that all resources get the same value.
     is_pinned: bool,
 }
 
 impl Reads {
-    /// Makes the next evaluation read again whatever may hold expired credentials.
+    /// Expires the cached results that may contain outdated credentials, so that the next
+    /// evaluation reads them again.
     pub(super) fn expire_credentials(&mut self) {
         let expired = (self.results).extract_if(.., |_, it| !it.is_pinned || it.owner.is_none());
         let owners: Vec<_> = expired.filter_map(|(_, result)| result.owner).collect();
         owners.into_iter().for_each(|owner| self.retire(owner));
     }
 
-    /// Renews the ephemeral resources that are due. After a failure, the next evaluation opens the
-    /// resources again, unless their values are pinned.
+    /// Renews the ephemeral resources that are due. If a renewal fails, the next evaluation opens
+    /// them again, unless a resource has already used their values (`is_pinned`).
     pub(super) fn renew(&mut self) {
         let mut owners: Vec<_> = self
             .results
@@ -85,13 +90,15 @@ impl Reads {
     }
 }
 
-/// The providers of an evaluation. A plugin is configured only if a result cannot be reused.
+/// Serves reads of data sources and ephemeral resources from the `reads` cache. A provider plugin
+/// is configured only on a cache miss.
 pub(super) struct LazyProviders<'a> {
     pub(super) plugins: Arc<Plugins>,
     pub(super) policy: &'a Policy,
     pub(super) reads: RefCell<&'a mut Reads>,
     pub(super) remote_states: &'a BTreeMap<String, String>,
-    /// Whether the evaluation is for a resource, and not for a provider.
+    /// Whether the values that are read must stay the same for the rest of the apply. Set when
+    /// evaluating a resource's arguments, but not a provider's.
     pub(super) pins: bool,
     pub(super) unconfigured: RefCell<BTreeMap<ProviderInstance, Value>>,
 }
@@ -141,7 +148,8 @@ impl LazyProviders<'_> {
     }
 }
 
-/// The response to a request about a managed object, which an evaluation never sends.
+/// Returns an empty response, as a stub for provider calls on managed resources. Evaluating
+/// arguments never makes such calls.
 fn unsupported<T>() -> Response<T> {
     Response {
         value: None,
@@ -159,12 +167,12 @@ impl Providers for LazyProviders<'_> {
         Response::ok(())
     }
 
-    /// The plan has validated the provider's block.
+    /// Skips validation, because the plan has already validated the provider's block.
     fn validate_provider(&self, _provider: &ProviderAddress, _config: &Value) -> Response<()> {
         Response::ok(())
     }
 
-    /// The plan has validated the blocks.
+    /// Skips validation, because the plan has already validated the blocks.
     fn validate(&self, requests: &[ValidateRequest]) -> Vec<Response<()>> {
         requests.iter().map(|_| Response::ok(())).collect()
     }

@@ -28,14 +28,15 @@ const ANNEAL: &str = "anneal";
 const NAME_THE_STACK: &str =
     "name the stack with backend = \"anneal\" and config = { stack = \"NAME\" }";
 
-/// The stacks that a plan reads.
+/// Reads and caches the outputs of other stacks for a plan's `terraform_remote_state` data sources.
 pub(crate) struct SourceStacks<'a> {
     request: &'a ConfigurationRequest<'a>,
     configuration: &'a v1::Configuration,
     config: &'a Config,
-    /// The root module as expressions see it.
+    /// The path of the root module's directory during the apply. Expressions see this path during
+    /// the plan too.
     root: &'a str,
-    /// The sources by the references under which they are recorded.
+    /// The stacks read so far, keyed by `NAMESPACE/STACK` or by backend identity.
     read: RefCell<BTreeMap<String, SourceStack>>,
     warnings: RefCell<Diagnostics>,
 }
@@ -57,8 +58,9 @@ impl<'a> SourceStacks<'a> {
         }
     }
 
-    /// Returns the result of a `terraform_remote_state` data source. Returns `None` for any other
-    /// data source, and for a local state file that no stack has replaced.
+    /// Reads a `terraform_remote_state` data source from the outputs of the matching stack. Returns
+    /// `None` for other data sources, and if the data source names a local state file that matches
+    /// no stack.
     pub(crate) fn read(&self, request: &ReadRequest) -> Option<Response<Value>> {
         if !request.provider.config.provider.is_builtin() {
             return None;
@@ -88,7 +90,8 @@ impl<'a> SourceStacks<'a> {
             },
         };
         self.mark_used(source, request)?;
-        // The result may be stored as a whole, so it must not carry secrets that nothing uses.
+        // Omit sensitive outputs that the configuration does not use, because the data source's
+        // whole result may be stored.
         let outputs = source.outputs().iter();
         let known = outputs.filter_map(|(name, output)| match output {
             SourceOutput::Known(output) if output.is_sensitive && !source.is_used(name) => None,
@@ -105,7 +108,8 @@ impl<'a> SourceStacks<'a> {
             return Ok(format!("{namespace}/{}", backend.required("stack")?));
         }
         let location = &self.configuration.location;
-        // A path that is built from `path.cwd` or `abspath` starts with the working directory.
+        // A path built from `path.cwd` or `abspath` starts with the working directory. Replace that
+        // prefix with the configuration's own location, on which backend identities are based.
         let absolute = backend
             .local_path()
             .ok()
@@ -119,7 +123,9 @@ impl<'a> SourceStacks<'a> {
         }
     }
 
-    /// A destroy falls back on the recorded outputs, so that a reader can outlive its source.
+    /// Finds the stack that `reference` names, and reads its outputs. A destroy falls back on the
+    /// outputs recorded earlier, so that a stack can still be destroyed after the stack that it
+    /// reads is gone.
     fn find(&self, backend: &Backend<'_>, reference: &str) -> Result<Option<SourceStack>, String> {
         let selector = match backend.kind {
             ANNEAL => SourceSelector::Reference(reference),
@@ -175,7 +181,8 @@ impl<'a> SourceStacks<'a> {
         Ok(())
     }
 
-    /// Warns if the state file's directory has its own local state, which this member cannot read.
+    /// Warns if the state file lies in a directory that has its own `.anneal` state. Anneal manages
+    /// that directory without updating the state file, so the file may be out of date.
     fn warn_about_local_state(&self, backend: &Backend<'_>, request: &ReadRequest) {
         let is_embedded = !self.configuration.local_directory.is_empty();
         let has_local_state = |directory: &Path| {
@@ -213,7 +220,8 @@ impl<'a> SourceStacks<'a> {
         records
     }
 
-    /// Returns a digest of the used outputs, which ties an apply to the reviewed values.
+    /// Returns a keyed digest of the outputs that the plan read from other stacks. The apply
+    /// compares this digest to detect outputs that have changed since the preview.
     pub(crate) fn digest(&self, key: &[u8; 32]) -> Vec<u8> {
         let records = self.records().into_iter();
         let records: serde_json::Value = records.map(|(name, it)| (name, it.value)).collect();
@@ -221,9 +229,12 @@ impl<'a> SourceStacks<'a> {
         digest.as_bytes().to_vec()
     }
 
-    /// Adds the stack's backend and the records of its sources to the new parameter `values`.
-    /// Returns a note for the plan if they differ from the stored ones, which makes the plan a
-    /// change. A plan that `retains` stored definitions also retains the records that they used.
+    /// Adds the stack's backend identity, and records of the outputs read from other stacks, to the
+    /// new parameter `values`. If either differs from the stored version, returns a note for the
+    /// plan, which then counts as a change.
+    ///
+    /// Set `retains` if the plan keeps some stored definitions. The old records that those
+    /// definitions used are then kept too.
     pub(crate) fn store(&self, values: &mut ParameterValues, retains: bool) -> Option<String> {
         let stored = self.request.stack.into_iter().flat_map(|it| &it.parameters);
         let stored = stored.filter(|(name, _)| is_record(name) || *name == BACKEND);
@@ -239,7 +250,8 @@ impl<'a> SourceStacks<'a> {
             records.extend(before.clone());
         }
         let backend = self.own_backend();
-        // Applying from another clone of a directory is not a change.
+        // Ignore `local` backends in the comparison. Their identity is a path, and applying from
+        // another clone of the directory must not count as a change.
         let is_remote = |identity: &&str| !identity.starts_with(LOCAL_PREFIX);
         let note = if records != before {
             Some("applying records the outputs that this stack now reads from other stacks.")
@@ -262,7 +274,8 @@ impl<'a> SourceStacks<'a> {
     }
 }
 
-/// Restores the type of an output. The lists and maps of a template become tuples and objects.
+/// Decodes an output's JSON value and converts the value to its recorded Terraform type. Without a
+/// type, as for a template's output, lists become tuples and maps become objects.
 fn typed(output: &OutputValue) -> Option<Value> {
     let value = json::decode(&output.value.to_string()).ok()?;
     let ty = json::decode_type(&output.ty).ok();

@@ -1,4 +1,5 @@
-//! Compiles a plan to a declaration, and to actions on the stored instances.
+//! Compiles a Terraform plan into the stack's new resource definitions and a list of actions on its
+//! instances.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,7 +15,7 @@ use crate::directory::WorkingDirectory;
 use crate::record::Record;
 use crate::{actions, blocks, document, late, partial_destroy, pin, remote_state, state_import};
 
-/// The declaration and the actions that carry out a plan.
+/// A compiled plan: the stack's new resource definitions, and the actions on its instances.
 #[derive(Default)]
 pub(super) struct Changes {
     pub(super) compiled: Option<Compiled>,
@@ -23,13 +24,15 @@ pub(super) struct Changes {
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
     pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
-    /// Whether the actions run on this host, in the working directory.
+    /// Whether the actions need the stack's working directory, and so must run on this host.
     pub(super) is_pinned: bool,
 }
 
 impl Run<'_> {
-    /// Returns `None` for a plan that is only displayed. A preview also displays a plan that uses an
-    /// unsupported feature, and warns that the plan cannot be applied.
+    /// Compiles `plan` to the changes to apply, or returns `None` if the plan is only for display.
+    ///
+    /// If compilation fails during a preview, for example on an unsupported feature, adds a warning
+    /// and returns `None`, so that the user still sees the plan.
     pub(super) fn compile_if_possible(
         &self,
         session: &Session<'_>,
@@ -66,7 +69,8 @@ impl Run<'_> {
         } = *session;
         let mut options = self.compile_options(session, plan, record);
         let mut compilation = self.declare(session, plan, &options)?;
-        // Late inputs are evaluated during the apply, and may read the files again.
+        // If the configuration reads files and has late inputs, pin the stack to this host. Late
+        // inputs are evaluated during the apply, and may read those files again.
         if options.host.is_none()
             && self.directory.copies().is_some()
             && !self.configuration.destroy
@@ -120,7 +124,8 @@ impl Run<'_> {
             true => self.declare_destroy(session, plan, options)?,
             false => anneal_hcl_compile::compile(context, plan, options)?,
         };
-        // Deferring a block also postpones the deletions that must wait for the block.
+        // Mark the blocks as deferred in the plan and compile again, because deferring a block also
+        // postpones the deletions that must wait for it.
         if !compilation.deferred.is_empty() {
             for block in compilation.deferred.into_keys() {
                 plan.defer(block, DeferralReason::UnknownValue);
@@ -170,7 +175,8 @@ impl Run<'_> {
         let (host, directory) = match self.directory.copies() {
             None => (None, Some(apply_root.clone())),
             Some(_) if self.keeps_directory() => (pinned, session.stored.directory()),
-            // A pin stays, because deleting an object may need the directory too.
+            // A stack that is already pinned to a host stays pinned, because deleting an object may
+            // need the working directory too.
             Some((_, top))
                 if pinned.is_some()
                     || pin::is_needed(config, plan, &self.files, plan_root, top) =>

@@ -1,7 +1,8 @@
-//! Checks that the module interiors which a plan omits are still unchanged, and finds the interiors
-//! that the next plan can omit.
+//! Checks that the module interiors which a plan skips are still unchanged, and finds the interiors
+//! that the next plan can skip. An *interior* is the part of a child module that nothing outside
+//! that part depends on.
 //!
-//! An interior qualifies once a plan has evaluated the interior and needed no provider for any of
+//! An interior can be skipped once a plan has evaluated it without needing a provider for any of
 //! its instances. That result holds for as long as the interior's digest and its stored rows stay
 //! the same. The planner watches the rows, and this module compares the digests.
 
@@ -24,7 +25,9 @@ use crate::data_sources::Results;
 use crate::record::{Record, add};
 use crate::stored::managed_address;
 
-/// The conditions under which an interior was unchanged, and its contributions to the rest of a plan.
+/// The cached result for an unchanged module interior, the part of a child module that nothing else
+/// depends on. A later plan may skip the interior if both digests still match, and then uses
+/// `contents` instead of evaluating the interior.
 struct Summary {
     address: ModuleInstance,
     digest: [u8; 32],
@@ -32,21 +35,24 @@ struct Summary {
     contents: Arc<Contents>,
 }
 
-/// The part of a summary that similar module instances share.
+/// The blocks and providers of a skippable part of a module. Stored apart from `Summary`, so that
+/// similar instances of the module can share one copy.
 struct Contents {
-    /// The digest of the blocks and of their edges.
+    /// Digest of the module interior's blocks and the dependency edges between them.
     shape: [u8; 32],
-    /// The blocks that have instances.
+    /// The resource blocks of the module interior that have at least one instance.
     blocks: BTreeSet<ConfigResource>,
     providers: BTreeSet<ProviderInstance>,
     programs: Programs,
 }
 
-/// The results of the earlier attempts at a plan.
+/// State that is carried over when an incremental plan has skipped too much and must be repeated.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) data_sources: Results,
-    /// The shapes of the unchanged interiors that are included only for their edges.
+    /// Some unchanged module instances must be planned anyway, because their dependencies affect
+    /// the order of deletions. One instance per `Contents::shape` is enough, and this set holds the
+    /// shapes that are already covered.
     represented: BTreeSet<[u8; 32]>,
 }
 
@@ -125,7 +131,9 @@ impl<'a> Run<'a> {
         let (unchanged, mut needed): (Vec<_>, Vec<_>) =
             self.omitted_modules().partition(is_unchanged);
 
-        // Deletions are ordered by block, so one interior can stand in for all of its shape.
+        // An unchanged module interior must still be planned if its dependency edges affect the
+        // order of deletions. That order is computed per block, not per instance. Among interiors
+        // with the same blocks and edges (the same `shape`), planning one is therefore enough.
         let earlier = self.progress().map(|it| it.represented.clone());
         let mut represented = earlier.unwrap_or_default();
         let ordered = changes.filter(|_| !unchanged.is_empty());
@@ -149,8 +157,11 @@ impl<'a> Run<'a> {
         Ok(current.map_or_else(Vec::new, |it| summarize(plan, it, &session.programs)))
     }
 
-    /// Returns whether the plan has evaluated a block without its stored objects. The resulting
-    /// values may have selected the wrong provider instance, so the reads must not be replayed.
+    /// Returns whether the plan evaluated a block that incremental planning meant to skip.
+    ///
+    /// The stored objects of such a block were not loaded, so its values may be wrong, and may have
+    /// selected the wrong provider instance. The next attempt must therefore not reuse this plan's
+    /// data source results.
     fn plans_omitted_block(&self, plan: &Plan) -> bool {
         let omitted = self.omitted_modules();
         let omitted: BTreeMap<_, _> = omitted.map(|(_, it)| (&it.address, &it.contents)).collect();
@@ -160,7 +171,9 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Digests the inputs that the compiler does not know about.
+    /// Hashes the stack-wide inputs of a plan: the hidden provider parameters, the root path and
+    /// the uploaded paths. The compiler's per-module digest omits these inputs, so this hash must
+    /// also match before part of a module is skipped.
     fn environment(&self, session: &Session<'_>, compiled: &Compiled) -> blake3::Hash {
         let mut hasher = blake3::Hasher::new();
         for parameters in [&session.stored.stack.parameters, &compiled.parameters] {
@@ -171,7 +184,8 @@ impl<'a> Run<'a> {
             }
             add(&mut hasher, &[]);
         }
-        // An argument that names an uploaded file pins the stack to its host.
+        // Hash the uploaded paths too, because they affect the plan: if an argument names an
+        // uploaded file, the stack's actions must run on the host that stores the file.
         add(&mut hasher, self.directory.apply_root.as_bytes());
         for path in self.request.files.keys() {
             add(&mut hasher, path.as_bytes());
@@ -180,7 +194,9 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Moves, imports, deferred blocks and late inputs may involve any instance of the stack.
+/// Returns whether the plan may skip unchanged parts of child modules. Moves, imports, deferred
+/// blocks and arguments evaluated at call time rule that out, because they may involve any instance
+/// of the stack.
 fn is_regular(plan: &Plan, changes: &Changes) -> bool {
     let mut all = plan.resources.iter().chain(&plan.drift);
     all.all(|it| it.previous_address.is_none() && it.import_id.is_none())
@@ -190,7 +206,8 @@ fn is_regular(plan: &Plan, changes: &Changes) -> bool {
         && (changes.compiled.iter()).all(|it| !it.parameters.contains_key(LATE_KEY))
 }
 
-/// Returns the blocks from which the previous values of the outputs are read, by module prefix.
+/// Returns the blocks that the stack's stored outputs reference, grouped by module prefix. They are
+/// needed to compute the outputs' previous values.
 fn read_by_outputs(stack: &StoredStack) -> BTreeMap<String, BTreeSet<String>> {
     let mut blocks = BTreeMap::<_, BTreeSet<_>>::new();
     let bodies = stack.outputs.iter();

@@ -1,19 +1,23 @@
-//! Decides when inline actions are assigned in bulk, which favours throughput over latency.
+//! Decides when inline actions, which need no provider call, are assigned in bulk. Bulk mode
+//! favours throughput over latency.
 //!
 //! Each log entry costs every member a network round trip and a disk flush. With short engine
-//! queues, entries are small and this overhead is about a third of the total. Short queues only
-//! reduce latency for other stacks, so a large stack running alone gets long queues. A newly active
-//! stack waits once for the queues to drain. Time is passed in as an argument.
+//! queues, entries are small and this overhead is about a third of the total cost. The only benefit
+//! of short queues is lower latency for other stacks, so a large stack running alone gets long
+//! queues. If another stack then becomes active, it waits once for those queues to drain. Time is
+//! passed in as an argument.
 
 use std::time::{Duration, Instant};
 
-/// Consecutive inline actions assigned to one stack before bulk mode starts.
+/// Number of inline actions that one stack must be assigned in a row before the dispatcher switches
+/// to bulk mode, which uses longer engine queues.
 const MIN_CONSECUTIVE_ACTIONS: usize = 1_024;
-/// Minimum time since another stack was served, which keeps queues short in a busy cluster. A pause
-/// of this length also ends bulk mode.
+/// Bulk mode starts only if no other stack has been assigned work for this long, which keeps queues
+/// short in a busy cluster. A pause of this length in assignments also ends bulk mode.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
-/// Tracks consecutive turns given to one stack. `K` is the stack id.
+/// Detects that one stack has been receiving all assignments, so that its actions can be assigned
+/// in larger batches. `K` is the stack id.
 #[derive(Debug)]
 pub(super) struct BulkMode<K> {
     last_turn: Option<(K, Instant)>,
@@ -32,7 +36,9 @@ impl<K> Default for BulkMode<K> {
 }
 
 impl<K: Copy + PartialEq> BulkMode<K> {
-    /// Records a turn in which `stack` was assigned work, including `inline_actions`.
+    /// Records that `stack` was just assigned work, of which `inline_actions` items need no
+    /// provider call. The running total restarts after a pause, or if another stack was served in
+    /// between.
     pub(super) fn record_turn(&mut self, stack: K, inline_actions: usize, now: Instant) {
         if let Some((previous, at)) = self.last_turn.replace((stack, now)) {
             if previous != stack {

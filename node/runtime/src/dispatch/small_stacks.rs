@@ -1,12 +1,13 @@
-//! Tracks whether small stacks were served recently, so that large stacks can be throttled.
+//! Tracks whether small stacks were assigned work recently, so that large stacks can be throttled
+//! in their favour.
 //!
-//! A large stack delays all other stacks in the log, in `apply` and on the CPU, but the delay is
-//! only noticeable for small stacks. Time is passed in as an argument.
+//! A large stack competes with all other stacks for the Raft log, the state machine and the CPU.
+//! The resulting delay is only noticeable for small stacks. Time is passed in as an argument.
 
 use std::time::{Duration, Instant};
 
-/// How long a small stack counts as active after it was served. Creating a stack takes several
-/// round trips through the log.
+/// How long a small stack counts as active after being assigned work. Large stacks are throttled
+/// during this period, which must span the several log round trips needed to create a small stack.
 const ACTIVE_PERIOD: Duration = Duration::from_millis(200);
 
 /// The two most recently served small stacks, keyed by `K`. Two entries are enough to tell whether

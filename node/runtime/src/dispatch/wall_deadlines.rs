@@ -1,8 +1,8 @@
 //! Ends `Anneal::Wait` resources at their wall-clock deadline.
 //!
-//! Timeouts are scheduled in state time, which stands still while the cluster is down or the
-//! leader's machine is suspended. A wait that spans such a gap would end late, so this task sends
-//! the wait a signal at the original deadline.
+//! Timeouts are scheduled on the state machine's clock, which stands still while the cluster is
+//! down or the leader's machine is suspended. A wait that spans such a gap would end late, so this
+//! task signals the resource at its original deadline.
 
 use std::time::Duration;
 
@@ -14,11 +14,14 @@ use anneal_store::replica::{Leadership, ProposeError, Replica};
 use futures_util::future::try_join_all;
 use serde_json::json;
 
-/// Interval between checks. A check without a due wait only compares the two clocks.
+/// Interval between checks for `Anneal::Wait` resources that have reached their wall-clock
+/// deadline. Most checks are cheap, because they only compare two clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// Lag of the state time that is not worth a correction, in milliseconds.
+/// How late an `Anneal::Wait` may end, in milliseconds, when the state machine's clock has fallen
+/// behind the wall clock. A wait that would end later is signalled at its wall-clock deadline.
 const TOLERATED_LAG_MS: u64 = 500;
-/// Maximum number of concurrent proposals. Many waits can be due after a long outage.
+/// Maximum number of signals proposed at once to end overdue `Anneal::Wait` resources. Many can be
+/// overdue after a long outage.
 const MAX_CONCURRENT_SIGNALS: usize = 256;
 
 pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), ProposeError> {
@@ -50,7 +53,8 @@ pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), 
     }
 }
 
-/// Returns the waits that are scheduled to end after their deadline, ordered by that deadline.
+/// Returns the `Anneal::Wait` instances whose timeout on the state machine's clock would fire after
+/// their wall-clock deadline, ordered by that deadline.
 fn delayed_waits(replica: &Replica, now: Stamp) -> Vec<(u64, InstanceId)> {
     let scheduled: Vec<_> = replica.read(|machine| {
         let waiting = machine.waiting_instances();

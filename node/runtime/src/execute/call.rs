@@ -25,14 +25,14 @@ pub(crate) enum ProviderOperation<'a> {
     Apply(ApplyRequest<'a>),
     /// Like `Apply`, for a resource that may be replaced but must not be updated in place.
     ReplaceOnly(ApplyRequest<'a>),
-    /// Reads the object's actual state after a lost call.
+    /// Reads the object's actual state after a provider call whose outcome is unknown.
     Probe(ReadRequest<'a>),
     /// Reads the object identified by `external_id`.
     ReadExternal(ReadRequest<'a>),
     /// Imports an existing object.
     Import(ImportRequest<'a>, &'a IgnoredPaths),
-    /// Adopts the object that a lost cluster created for the same resource, or creates the object
-    /// if none exists.
+    /// Adopts the object that a previous cluster created for the same resource before its state was
+    /// lost. Creates the object if none exists.
     Adopt(LookUpRequest<'a>, &'a IgnoredPaths),
 }
 

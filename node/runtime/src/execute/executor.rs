@@ -58,7 +58,7 @@ pub(super) struct RunningCall {
 
 /// The result of preparing one step.
 enum PreparedStep {
-    /// The assignment has ended, so no result is reported.
+    /// The action is no longer assigned to this engine. Skip the step without reporting a result.
     Dropped,
     Finished(ActionResult),
     Call(Box<ProviderRequest>),
@@ -76,8 +76,8 @@ impl Executor {
         }
     }
 
-    /// Runs the leading actions that complete without blocking. Returns the remaining actions,
-    /// which must be passed to `run_chunk`.
+    /// Runs actions from the front of `actions` on the current thread, and stops at the first that
+    /// could block. The caller must pass the returned remainder to `run_chunk`.
     pub(super) fn run_inline(
         &self,
         mut actions: VecDeque<AssignedAction>,
@@ -90,7 +90,8 @@ impl Executor {
             let result = match self.prepare(action, chunk) {
                 PreparedStep::Dropped => None,
                 PreparedStep::Finished(result) => Some(result),
-                // A waiting delete reads its servers, which blocks.
+                // A delete that waits for signals from servers must check whether the servers still
+                // exist. That blocks, so it cannot run inline.
                 PreparedStep::Call(request) if request.snapshot.continues_delete() => break,
                 // Configuring the provider may read a data source, which also blocks.
                 PreparedStep::Call(request) if request.has_computed_config() => break,
@@ -146,7 +147,8 @@ impl Executor {
                     // the call and its report.
                     let guard = CallGuard::begin(&self, &request);
                     let mut scopes = Scopes::before_call(&self.replica, &request);
-                    // The action may also call other providers, such as data sources.
+                    // Run the whole action in the namespace's sandbox, because the action may call
+                    // other providers too, for example to read a data source.
                     let sandbox = request.snapshot.sandbox.clone();
                     let result = sandbox
                         .scope(self.call_provider(*request, &guard, &mut scopes, &mut chunk))
@@ -269,7 +271,8 @@ impl Executor {
                 signal_wait: Some(_),
                 ..
             }) => {}
-            // An unhealthy or missing object does not settle either.
+            // The object is unhealthy or missing. Do not mark the step as done, so that its
+            // dependents in the chunk do not start.
             ActionResult::Done(ReportedObject {
                 unhealthy: true, ..
             })
@@ -395,13 +398,15 @@ impl Executor {
         call_progress: Option<Arc<CallProgress>>,
     ) -> anneal_provider::CallContext {
         let assignment = &request.snapshot.assignment;
-        // If a test has skipped time, the conversion is too late until the next heartbeat.
+        // Limit the deadline to the action's full timeout from now. After a test skips time,
+        // `to_boot_time` uses an outdated clock offset until the next heartbeat, and would return a
+        // deadline too far in the future.
         let timeout_ms = assignment.not_after_ms.saturating_sub(assignment.since_ms);
         let latest = BootTime::now().plus_ms(timeout_ms);
         let not_after = self.engine.to_boot_time(assignment.not_after_ms);
         let not_after = not_after.map(|time| time.min(latest));
-        // Without a lease, the deadline cannot be converted to local time. Use a deadline in the
-        // past, which prevents the call.
+        // Converting the deadline to local time needs the clock reading from a lease renewal. If
+        // the engine has none, use a deadline in the past, which prevents the call.
         let not_after = not_after.unwrap_or(BootTime { boot_ms: 0 });
         let progress = call_progress.map(|call_progress| call_progress as Arc<dyn Progress>);
         request.context(&self.env, not_after, cancel, progress)
@@ -427,9 +432,11 @@ impl Executor {
         }
     }
 
-    /// Interrupts calls that the operator has cancelled, and superseded calls that are safe to
-    /// interrupt. All other calls run to completion, because a half-finished migration is worse
-    /// than an unnecessary one.
+    /// Interrupts the provider calls that the operator has cancelled.
+    ///
+    /// A call that a newer revision has made obsolete is interrupted only if that is known to be
+    /// safe. Otherwise the call runs to completion: for example, a half-finished migration is worse
+    /// than an unnecessary migration.
     pub(super) fn cancel_superseded(&self) {
         let running: Vec<(InstanceId, Token, bool)> = lock(&self.running)
             .iter()

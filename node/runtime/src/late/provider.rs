@@ -1,4 +1,5 @@
-//! Adds late inputs to the calls of the provider for plugin types.
+//! Wraps the Terraform provider to supply late inputs: arguments that are evaluated for each call
+//! instead of being stored, such as write-only values and expiring credentials.
 
 use std::sync::Arc;
 
@@ -15,7 +16,8 @@ use serde_json::Value as Json;
 use super::LATE_KEY;
 use super::relay::{LateValues, Relay};
 
-/// The member of the reserved property that a resource has if the resource has late inputs.
+/// The key within `TERRAFORM_PROPERTY` that marks a resource as having arguments that are evaluated
+/// at call time, such as write-only arguments.
 const LATE_MEMBER: &str = "late";
 
 pub(super) struct LateProvider {
@@ -23,24 +25,30 @@ pub(super) struct LateProvider {
     pub(super) relay: Relay,
 }
 
-/// A call's context, with the late arguments of its provider.
+/// A `CallContext` whose provider configuration includes the arguments that are evaluated at call
+/// time, such as expiring credentials.
 struct Configured {
     ctx: CallContext,
     values: LateValues,
-    /// The reason why the call uses the credentials that were stored with the plan.
+    /// The error from evaluating the provider's arguments at call time, if any. The call then uses
+    /// the credentials that were stored at plan time.
     fallback: Option<Failure>,
 }
 
-/// A resource's properties, with its late arguments.
+/// A resource's properties after adding the arguments that are evaluated at call time, such as
+/// write-only arguments.
 #[derive(Default)]
 struct Completed {
-    /// `None` if the resource has no late arguments.
+    /// The properties with `values` inserted, or `None` if the resource has no arguments that are
+    /// evaluated at call time.
     properties: Option<Values>,
     values: LateValues,
 }
 
 impl LateProvider {
-    /// Adds the write-only arguments to `properties`. Only a create runs provisioners.
+    /// Evaluates the resource's late inputs, such as write-only arguments, and adds them to
+    /// `properties`. The inputs of provisioners are included only if `is_create`, because only a
+    /// create runs them.
     async fn complete(
         &self,
         ctx: &CallContext,
@@ -73,8 +81,9 @@ impl LateProvider {
         })
     }
 
-    /// Runs `call` with the provider's late arguments. A call that fails without side effects is
-    /// repeated once if newer credentials are available.
+    /// Evaluates the provider arguments that are not stored, such as expiring credentials, and runs
+    /// `call` with them. If the call fails without side effects, renews the credentials, and
+    /// retries once if they have changed.
     async fn call<T, F: Future<Output = Result<T, Failure>>>(
         &self,
         ctx: &CallContext,
@@ -89,7 +98,9 @@ impl LateProvider {
             Err(failure) => first.describe(redact(failure, arguments)),
         };
         if failure.verdict != FailureEffect::NothingDone || !ctx.may_act() {
-            // The engine's next call benefits from the renewal, but the report must not wait.
+            // Do not retry: the call may have had an effect, or may no longer run. Its credentials
+            // may have expired, so renew them for the next call. Renew in the background, so that
+            // the failure is reported without delay.
             let (relay, ctx) = (self.relay.clone(), ctx.clone());
             tokio::spawn(async move { Configured::new(&relay, &ctx, true).await.map(drop) });
             return Err(failure);
@@ -103,8 +114,9 @@ impl LateProvider {
         }
     }
 
-    /// Reads or probes an object. The provider plans with the write-only arguments in order to find
-    /// drift. If their values are unavailable, the object is compared without them.
+    /// Reads or probes an object. The provider detects drift by planning against the resource's
+    /// arguments, so write-only arguments are evaluated and added first. If they are unavailable,
+    /// the comparison runs without them.
     async fn observe(
         &self,
         ctx: &CallContext,
@@ -129,7 +141,8 @@ impl LateProvider {
 }
 
 impl Configured {
-    /// Returns `None` if the provider has no late arguments.
+    /// Evaluates the provider arguments that are not stored, and adds them to a copy of `ctx`. Set
+    /// `renew` to request new credentials. Returns `None` if the provider has no such arguments.
     async fn new(relay: &Relay, ctx: &CallContext, renew: bool) -> Result<Option<Self>, Failure> {
         let Some(description) = ctx.config[LATE_KEY].as_str() else {
             return Ok(None);
@@ -147,7 +160,9 @@ impl Configured {
         };
         let mut config = Json::clone(&ctx.config);
         insert_all(&mut config, &values);
-        // The plugin host stops the process of earlier credentials that has the same name.
+        // Tag the provider configuration with a name that does not depend on its credentials. When
+        // the credentials change, the plugin host uses this name to find and stop the plugin
+        // process that still has the old credentials.
         config[LATE_KEY] = format!("{stack} {description}").into();
         let ctx = CallContext {
             config: Arc::new(config),
@@ -171,7 +186,8 @@ impl Configured {
     }
 }
 
-/// Returns whether the plan has stored a value for each late argument of a provider.
+/// Returns whether every provider argument that is evaluated at call time also has a value stored
+/// at plan time. If so, the call can use the stored values when evaluation fails.
 fn is_wholly_stored(description: &str) -> bool {
     let description: Json = serde_json::from_str(description).unwrap_or_default();
     description["required"]
@@ -185,7 +201,8 @@ fn redact(mut failure: Failure, values: &[(String, Json)]) -> Failure {
     failure
 }
 
-/// Sets each value whose parent exists. `ignore_changes` may have removed a block.
+/// Inserts each value into `target` at its JSON pointer. Skips a value whose parent is missing,
+/// because `ignore_changes` may have removed the enclosing block.
 fn insert_all(target: &mut Json, values: &LateValues) {
     for (pointer, value) in values {
         let (parent, name) = pointer.rsplit_once('/').unwrap_or_default();
@@ -253,7 +270,8 @@ impl Provider for LateProvider {
         ctx: &CallContext,
         request: AcceptRequest<'_>,
     ) -> Result<Option<Accepted>, Failure> {
-        // The accepted properties are stored, so they get no write-only arguments.
+        // Unlike other calls, this call gets no write-only arguments. The properties that it
+        // returns are persisted, and write-only values must never be stored.
         let call = |ctx| async move { self.inner.accept_changes(&ctx, request).await };
         self.call(ctx, &[], call).await
     }

@@ -49,14 +49,14 @@ impl Engines for EngineService {
         request: Request<RegisterRequest>,
     ) -> Result<Response<RegisterReply>, Status> {
         self.replica.addressee().check(request.metadata())?;
-        // A member below the cluster's feature level receives no log entries, so it would never see
-        // its assignments.
+        // Reject an engine whose release does not support the cluster's feature level. Its member
+        // receives no log entries, so the engine would never see its assignments.
         self.replica
             .level()
             .admit(advertised_level(request.metadata()))?;
         let request = request.into_inner();
-        // Reject the engine of a removed member. It would keep its host alive, so the host could
-        // never be forgotten.
+        // Reject the engine of a removed member. Its host would otherwise count as live, so `anneal
+        // engine forget` could never remove the host.
         let membership = self.replica.membership();
         let ids = [request.member_id, hosting_member(request.member_id)];
         if request.member_id != 0 && ids.iter().all(|id| membership.get_node(id).is_none()) {

@@ -17,7 +17,8 @@ const JITTER_PERCENT: u64 = 20;
 struct StackScan<R> {
     interval_ms: u64,
     starts_at_ms: u64,
-    /// The last resource visited. Only meaningful during a scan.
+    /// The resource after which the stack's drift scan resumes. Only meaningful while `scanning` is
+    /// set.
     cursor: Option<R>,
     scanning: bool,
 }
@@ -129,7 +130,8 @@ impl<S: Ord + Copy, R: Clone> ScanSchedule<S, R> {
         self.waiting.insert((scan.starts_at_ms, stack));
     }
 
-    /// Returns when the next turn is due, or `None` if no stacks are scheduled.
+    /// Returns when the next drift scan starts: 0 if a scan is in progress, or `None` if no stacks
+    /// are scheduled.
     pub fn next_at_ms(&self) -> Option<u64> {
         if !self.scanning.is_empty() {
             return Some(0);

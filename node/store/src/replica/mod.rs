@@ -101,8 +101,8 @@ struct ReplicaInner {
     activity: Activity,
     /// See [`Replica::host_seals`].
     host_seals: OnceLock<Seals>,
-    /// A single moment, read from both Raft's metrics clock and the local clock, for converting
-    /// between them. The local reading is never later than Raft's.
+    /// Reference point for converting openraft timestamps to `Instant`: a reading of each clock,
+    /// taken at nearly the same time. The `Instant` is never the later of the two.
     anchor: (InstantOf<TypeConfig>, Instant),
 }
 
@@ -139,8 +139,8 @@ impl Replica {
         loop {
             let reader = self.rows();
             let consistent = self.inner.shared.read(|state| {
-                // The stores differ if a checkpoint was installed in the meantime. Retry in that
-                // case.
+                // If a checkpoint was installed after `reader` was created, `reader` still points
+                // to the old store. Retry with a new reader in that case.
                 let same = Arc::ptr_eq(&state.store, reader.store());
                 same.then_some(()).and_then(|()| {
                     let memory = memory.take()?;

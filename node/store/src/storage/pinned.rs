@@ -18,12 +18,12 @@ use super::{
 /// Item type of a RocksDB iterator.
 type IteratorItem = Result<(Box<[u8]>, Box<[u8]>), rocksdb::Error>;
 
-/// A RocksDB snapshot together with the generations that were still buffered when the snapshot was
-/// taken.
+/// A point-in-time view of the rows: a RocksDB snapshot, plus the changes that were still buffered
+/// in memory at that time.
 pub(crate) struct RowSnapshot<'a> {
     pub(super) rows: &'a WriteBehind,
     pub(super) snapshot: SnapshotWithThreadMode<'a, rocksdb::DB>,
-    /// Buffered generations, oldest first.
+    /// Row changes that were still buffered in memory when the snapshot was taken, oldest first.
     pub(super) buffered: Vec<Arc<Generation>>,
 }
 
@@ -74,7 +74,8 @@ impl RowSnapshot<'_> {
             buffered.extend(rows.map(|(key, value)| (&*key.bytes, value.as_deref())));
         }
         let mut options = rocksdb::ReadOptions::default();
-        // Event scans bypass the block cache, so that retention does not evict other rows.
+        // Keep event rows out of the block cache. Otherwise, the scans that look for old events to
+        // delete would evict other rows.
         options.fill_cache(family != crate::codec::key::EVENTS);
         options.set_iterate_lower_bound(from);
         if let Some(end) = end {

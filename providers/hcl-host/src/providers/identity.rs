@@ -24,7 +24,8 @@ impl Session {
         else {
             return Ok(None);
         };
-        // An older provider cannot use the identity, and locates the object by its state.
+        // Send no identity if the provider's identity schema is missing or older than the stored
+        // identity. The provider then locates the object by its state.
         let schema = self.identity_schema(type_name).await?;
         let Some(schema) = schema.filter(|schema| schema.version >= *schema_version) else {
             return Ok(None);
@@ -59,7 +60,8 @@ impl Session {
 
     async fn identity_schema(&self, type_name: &str) -> Result<Option<&IdentitySchema>, String> {
         let request = async || match self.process.client().identity_schemas().await {
-            // The provider predates resource identity.
+            // An older provider does not implement this RPC, so treat the provider as having no
+            // identity schemas.
             Err(CallError::Refused { .. }) => Ok(Default::default()),
             response => self.response(response).await.map(|it| it.identity_schemas),
         };

@@ -22,7 +22,8 @@ use super::{Plugins, Requirements, StoredPrograms, lock, new_runtime};
 pub struct PoolLimits {
     /// How long an unused process keeps running.
     pub idle_timeout: Duration,
-    /// The age at which a process is no longer reused. Providers read credentials only once.
+    /// The age at which a process is no longer reused. A provider reads its credentials only once,
+    /// so an old process may hold expired credentials.
     pub max_age: Duration,
     /// The maximum number of unused processes. Each may occupy hundreds of megabytes.
     pub max_idle: usize,
@@ -31,9 +32,10 @@ pub struct PoolLimits {
 impl Default for PoolLimits {
     fn default() -> Self {
         Self {
-            // Long enough to review a plan before applying it.
+            // Keep plugins running while the user reviews a plan, so that the apply can reuse them.
             idle_timeout: Duration::from_secs(120),
-            // A third of the shortest lifetime of AWS session credentials.
+            // Stop reusing a plugin well before its credentials can expire. AWS session credentials
+            // last at least 15 minutes.
             max_age: Duration::from_secs(300),
             max_idle: 8,
         }
@@ -78,11 +80,13 @@ impl PluginPool {
     }
 }
 
-/// The properties of a process that are fixed at its start. Only an equal origin permits reuse.
+/// The executable and environment with which a process was started. A plan reuses a pooled process
+/// only if the plan would start its own process with an equal `Origin`.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Origin {
     sha256: String,
-    /// The device and inode of the working directory, which may be recreated under the same path.
+    /// The device and inode of the plugin's working directory. Unlike the path, these can reveal
+    /// that the directory was deleted and recreated.
     directory: (u64, u64),
     variables: BTreeMap<OsString, OsString>,
     pub(super) sandbox: Option<PluginSandbox>,
@@ -105,12 +109,13 @@ impl Origin {
     }
 }
 
-/// The runtime that owns plugin processes, and the processes that no plan uses.
+/// The idle plugin processes that later plans can reuse, and the Tokio runtime that runs all plugin
+/// processes.
 pub(super) struct Processes {
     limits: PoolLimits,
     /// Each process with its expiry time, least recently used first.
     idle: Mutex<Vec<(Arc<Session>, Instant)>>,
-    /// `None` only while dropping.
+    /// The Tokio runtime that runs the plugins. Always `Some` until `drop` takes the runtime.
     runtime: Option<Runtime>,
 }
 
@@ -164,7 +169,8 @@ impl Processes {
 
 impl Drop for Processes {
     fn drop(&mut self) {
-        // Kills the remaining plugins, without waiting for a download or a digest.
+        // Shutting down the runtime kills the remaining plugins. Do not wait for tasks that are
+        // still downloading or hashing a package.
         if let Some(runtime) = self.runtime.take() {
             runtime.shutdown_background();
         }

@@ -7,8 +7,9 @@ use anneal_terraform::install::{
 
 use super::install::{Sources, explain};
 
-/// Returns the selection for `package`. Engines do not search the configuration's directory, so a
-/// package from there is first copied into the host directory.
+/// Returns the `SelectedProvider` that identifies `package` to engines. Engines do not search the
+/// Terraform configuration's directory for plugins, so a package found in that directory is first
+/// copied into the host directory.
 pub(super) async fn select(
     sources: &Sources,
     source: &Address,
@@ -45,7 +46,8 @@ async fn select_at(
     if local_executable(&sources.host, &selected).await?.is_some() {
         return Ok(Some(selected));
     }
-    // Other stacks may be pinned to an installed build, which `install` would replace.
+    // Do not copy the package if the host has another build of the same version. `install` would
+    // replace that build, and other stacks may be pinned to it.
     let is_occupied = installed(&sources.host)
         .await?
         .iter()

@@ -18,8 +18,8 @@ use super::pool::Origin;
 /// How long a provider may take to renew or close an ephemeral resource.
 const EPHEMERAL_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Maximum number of remembered provider configurations. A plan validates up to two for each
-/// provider block: with unknown variables, and with their values.
+/// Maximum number of entries in `Session::accepted_configs`. A plan validates each provider block
+/// up to twice: first with unknown variables, then with their values.
 const MAX_ACCEPTED_CONFIGS: usize = 64;
 
 /// An ephemeral resource that must be closed.
@@ -32,17 +32,21 @@ pub(super) struct Session {
     pub(super) process: ChildPlugin,
     pub(super) origin: Origin,
     pub(super) started: Instant,
-    /// The provider configuration for which the process is reserved.
+    /// The provider configuration assigned to this plugin process. Once set, the process cannot
+    /// serve a different configuration.
     pub(super) config: OnceLock<Value>,
     pub(super) has_sent_schemas: OnceCell<()>,
-    /// The identity schemas by resource type, requested when an object first has an identity.
+    /// Schemas for Terraform's resource identities, keyed by resource type. Fetched from the plugin
+    /// when an identity is first encoded or decoded.
     pub(super) identities: OnceCell<BTreeMap<String, IdentitySchema>>,
-    /// The diagnostics of the only request to configure the process.
+    /// The diagnostics that the provider returned when it was configured. A process is configured
+    /// only once.
     pub(super) configuration: OnceCell<Vec<Diagnostic>>,
     /// The open ephemeral resources, in the order of their opening.
     pub(super) ephemerals: Mutex<Vec<OpenEphemeral>>,
-    /// The provider configurations that passed validation, with their warnings, oldest first. The
-    /// plugin SDK checks the schemas of all resource types in that call, which is slow for AWS.
+    /// Cache of the provider configurations that passed validation, with their warnings, oldest
+    /// first. Validation is slow for AWS, because the plugin SDK also checks the schemas of all
+    /// resource types each time.
     accepted_configs: Mutex<Vec<(Value, Vec<Diagnostic>)>>,
 }
 
@@ -66,7 +70,8 @@ impl Session {
         self.config.get().is_none_or(|own| own == config)
     }
 
-    /// Returns the warnings about a provider configuration that the process has already accepted.
+    /// If this plugin process has already validated `config` successfully, returns the cached
+    /// warnings from that validation. Otherwise returns `None`.
     pub(super) fn accepted_config(&self, config: &Value) -> Option<Vec<Diagnostic>> {
         let accepted = lock(&self.accepted_configs);
         let (_, warnings) = accepted.iter().find(|(other, _)| other == config)?;
@@ -121,7 +126,8 @@ impl Session {
         is_renewed
     }
 
-    /// Closes the ephemeral resources. A failure cannot change the result of the run any more.
+    /// Closes all open ephemeral resources, newest first. Errors and timeouts are ignored, because
+    /// the run that used the resources has already finished.
     pub(super) async fn close_ephemerals(&self) {
         let open = std::mem::take(&mut *lock(&self.ephemerals));
         for resource in open.iter().rev() {

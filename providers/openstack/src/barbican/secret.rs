@@ -1,8 +1,9 @@
 //! `OS::Barbican::Secret`.
 //!
-//! The ownership tag is a metadata entry, which needs a second request. Until that request, a
-//! secret is recognized by its generated name or, if the template names the secret, by a tag in its
-//! otherwise unused `mode` field.
+//! The ownership tag is a metadata entry, which a second request writes after the create. Between
+//! the two requests, the secret is recognized by its generated name. If the template sets the name,
+//! the create request stores the tag in the `mode` field instead, provided that the field is
+//! unused.
 
 use std::collections::BTreeSet;
 
@@ -46,7 +47,11 @@ async fn metadata(call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
     Ok(body.map(|body| body["metadata"].clone()))
 }
 
-/// Adds the `metadata` field to a secret. A tag in `mode` counts unless the metadata has a tag.
+/// Fetches a secret's metadata and adds it to the secret's JSON as `metadata`.
+///
+/// The create request may have stored the ownership tag in the secret's `mode` field. In the
+/// returned JSON, that tag is moved to the metadata. A tag that is already in the metadata takes
+/// precedence.
 async fn with_metadata(call: &Call<'_>, mut secret: Value) -> Result<Value, Failure> {
     let metadata = metadata(call, id(&secret)?).await?.filter(Value::is_object);
     let mut metadata = metadata.unwrap_or_else(|| json!({}));
@@ -92,7 +97,8 @@ async fn has_other_payload(
     let Some(text) = declared(properties, PAYLOAD) else {
         return Ok(false);
     };
-    // Barbican trims the payload of a create request.
+    // Ignore leading and trailing whitespace, because Barbican trims the payload when creating a
+    // secret.
     let wanted = match declared(properties, ENCODING) {
         Some(_) => decode_base64(text).unwrap_or_default(),
         None => text.trim().into(),
@@ -204,7 +210,9 @@ impl ResourceType for Secret {
                 _ => return Ok(Some(id(&secret)?.to_owned())),
             }
         }
-        // A secret with a declared name and mode has no tag until its metadata is written.
+        // A create request normally marks its secret with a generated `name`, or with an ownership
+        // tag in `mode`. If the template sets both fields, an interrupted create leaves an unmarked
+        // secret. If such a secret matches the template, fail so that the operator decides.
         let mode = declared(properties, "mode");
         for secret in &untagged {
             if mode.is_some_and(|mode| secret["mode"] == mode)
@@ -244,14 +252,16 @@ impl ResourceType for Secret {
         name: &str,
     ) -> Comparison {
         match name {
-            // The mismatch appears in messages, so neither payload is included.
+            // A mismatch is shown to the user, so report placeholders instead of the declared and
+            // actual secret payloads.
             PAYLOAD => Ok(has_other_payload(call, object, properties)
                 .await?
                 .then(|| Mismatch {
                     desired: "a secret value".into(),
                     found: "another value".into(),
                 })),
-            // Barbican converts the time to UTC and drops the offset.
+            // Do not compare the expiration, because Barbican converts the time to UTC and drops
+            // the offset.
             "expiration" => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }

@@ -26,7 +26,8 @@ use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome, restore, up
 /// First Cinder microversion that can extend an attached volume.
 const EXTEND_IN_USE_VERSION: &str = "3.42";
 
-/// The properties that supply a new volume's data, unless a snapshot's backup does.
+/// The properties that name the source of a new volume's data. They are ignored if the volume is
+/// restored from the backup in a stack snapshot.
 const SOURCES: [&str; 4] = ["image", "imageRef", "snapshot_id", "source_volid"];
 
 /// The properties that need a request after the volume was created.
@@ -103,7 +104,8 @@ impl ResourceType for Volume {
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
         let snapshot_backup = restore::source(properties);
         let mut requested = properties.clone();
-        // The original source may have been deleted since the snapshot was taken.
+        // When restoring from a stack snapshot, omit the declared source, such as an image. The
+        // source may have been deleted since the snapshot was taken.
         requested.retain(|name, _| snapshot_backup.is_none() || !SOURCES.contains(&name.as_str()));
         let mut body = fields(call, &VOLUME, &requested, None).await?;
         set_name_and_tag(call, &VOLUME, properties, &mut body);
@@ -145,7 +147,8 @@ impl ResourceType for Volume {
         let snapshot_backup = snapshot_backup.filter(|_| changed.contains(restore::PROPERTY));
         if let Some(backup) = snapshot_backup {
             overwrite(call, object, backup, properties).await?;
-            // The snapshot is newer than the declared backup, which must not overwrite it later.
+            // Record the template's `backup_id` as already restored. That backup is older than the
+            // stack snapshot, and a later update must not overwrite the volume with it.
             if let declared @ Value::String(_) = declared_backup(call, properties).await? {
                 restored = declared;
             }
@@ -155,8 +158,9 @@ impl ResourceType for Volume {
                 restored = declared_backup(call, previous).await?;
             }
             let backup = declared_backup(call, properties).await?;
-            // Skip a backup that was already restored. A rollback declares the same backup again,
-            // and restoring it would overwrite newer data.
+            // Do not restore the same backup twice. A stack rollback can set `backup_id` back to
+            // the backup that was last restored, and another restore would overwrite the data
+            // written since.
             if let Some(wanted) = backup.as_str().filter(|_| backup != restored) {
                 overwrite(call, object, wanted, properties).await?;
                 restored = backup;
@@ -240,8 +244,9 @@ impl ResourceType for Volume {
             )
             .await?;
         if response.status == StatusCode::BAD_REQUEST {
-            // The volume is still attached or has snapshots, which other actions may be about to
-            // remove.
+            // Cinder returns 400 if the volume is still attached or has snapshots. Report a
+            // transient failure, because other actions may be about to remove the attachments or
+            // snapshots.
             let failure = response.failure();
             return Err(Failure::nothing_done(
                 FailureClass::Transient,
@@ -253,14 +258,15 @@ impl ResourceType for Volume {
 
     fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         match property {
-            // A volume that was extended manually cannot shrink, so its size is not checked for
-            // drift.
+            // Do not check the size for drift. Volumes cannot shrink, so a manual extension could
+            // never be reverted.
             "size" => None,
             "name" | "description" | "multiattach" => Some(object[property].clone()),
             "volume_type" => Some(object["volume_type"].clone()),
             "metadata" => {
                 let mut metadata = VOLUME.tag.strip("metadata", &object["metadata"]);
-                // Cinder stores the read-only flag and the attachment mode in the metadata.
+                // Exclude the two keys that Cinder itself adds to the metadata, so that only user
+                // metadata is compared.
                 if let Value::Object(metadata) = &mut metadata {
                     metadata.remove("readonly");
                     metadata.remove("attached_mode");
@@ -308,7 +314,8 @@ impl ResourceType for Volume {
             },
             // `multiattach` is determined by the volume type, so it is not compared.
             ("multiattach", _) => Ok(None),
-            // A volume that was created from a snapshot's backup does not report these sources.
+            // A volume that was restored from a stack snapshot was created without its declared
+            // source, so Cinder reports no source to compare.
             _ if SOURCES.contains(&name) && restore::source(properties).is_some() => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }
@@ -359,7 +366,8 @@ async fn overwrite(
         .await?;
     let is_restored = |volume: &Value| volume["status"] != "restoring-backup";
     poll_until(call, &Volume, volume_id, is_restored).await?;
-    // A restore copies the metadata of the backup's volume, including its ownership tag.
+    // Write this volume's metadata again. The restore copied the metadata of the volume that was
+    // backed up, including that volume's ownership tag.
     put_metadata(call, volume_id, properties).await
 }
 

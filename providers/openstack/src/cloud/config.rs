@@ -46,8 +46,8 @@ impl CloudEntry {
         let names: Vec<String> = names.map(|(name, _)| name.clone()).collect();
         let chosen = choose_cloud(name.or(selected), &names)?;
         let mut entry = Self::from_files(&files, chosen);
-        // The variables belong to the default cloud. Applying them to the other clouds that a
-        // template names would send a password to the wrong Keystone.
+        // Apply the `OS_*` variables only to the engine's default cloud. If a template names
+        // another cloud, they would send the default cloud's password to the wrong Keystone.
         if name.is_none() || name == selected {
             entry.variables = environment.settings().only_cloud_overrides();
         }
@@ -68,7 +68,8 @@ impl CloudEntry {
         }
     }
 
-    /// Merges the entry's layers with the settings of a template.
+    /// Returns the login settings for this cloud. Starts from the cloud's own settings, then
+    /// applies the region's values, the `OS_*` variables and `template`, in that order.
     pub(crate) fn resolve(&self, template: &Settings) -> Result<Settings, String> {
         let region = match template.get(REGION) {
             Some(region) => Some(region),
@@ -108,7 +109,9 @@ impl CloudEntry {
         let default = self.resolve(&choice)?;
         choice.set(REGION, region);
         let mut settings = self.resolve(&choice)?.without_scope();
-        // `auth_url` may contain `{region_name}`, and the Keystone user chose the region.
+        // Always use the default region's `auth_url`. The URL may contain `{region_name}`, and
+        // `region` comes from the submitting user, who must not control where the trustee's
+        // credentials are sent.
         settings.set("auth_url", default.get("auth_url"));
         settings.set("trust_id", Some(trust));
         settings.is_trustee = true;
@@ -188,7 +191,8 @@ pub(crate) fn resolve(
     Ok(settings)
 }
 
-/// Resolves a configuration that has its own credentials, without any setting of the engine.
+/// Builds login settings for a template that includes its own credentials. The engine's
+/// `clouds.yaml` and `OS_*` variables are not used.
 fn resolve_inline(given: &Value, template: &Settings) -> Result<Settings, String> {
     let entry = CloudEntry {
         regions: regions(given).unwrap_or_default(),
@@ -197,7 +201,8 @@ fn resolve_inline(given: &Value, template: &Settings) -> Result<Settings, String
     entry.resolve(template)
 }
 
-/// Resolves the configuration of a stack that a Keystone user submitted.
+/// Builds login settings for a stack whose submitter authenticated to Anneal through Keystone. Such
+/// a stack uses its own credentials or a Keystone trust, never a cloud configured on the engine.
 fn resolve_delegated(
     given: &Value,
     template: &Settings,
@@ -223,7 +228,8 @@ fn resolve_delegated(
         "this engine cannot use a Keystone trust; start its member with --keystone, like the \
          other members",
     )?;
-    // Without a trust, the login would have the trustee's own roles.
+    // Require a Keystone trust, which delegates the submitting user's roles to Anneal's service
+    // user (the trustee). Without a trust, the stack would act with the service user's own roles.
     let trust = given["delegated"]["trust"].as_str();
     let trust = trust.filter(|trust| !trust.is_empty());
     let trust = trust.ok_or("the stack has no Keystone trust; submit the stack again")?;

@@ -126,7 +126,8 @@ impl Collection {
     }
 }
 
-/// Batches up to this size use individual requests instead of a listing that filters by ID.
+/// A batch of at most this many reads fetches each object with its own request. Larger batches can
+/// use a list request that filters by ID.
 const MAX_INDIVIDUAL_READS: usize = 3;
 /// Maximum number of concurrent single-object requests in a batch.
 const MAX_CONCURRENT_READS: usize = 8;
@@ -134,8 +135,9 @@ const MAX_CONCURRENT_READS: usize = 8;
 const MAX_IDS_PER_QUERY: usize = 100;
 /// Number of objects to request per page.
 const PAGE_SIZE: usize = 1_000;
-/// Where a listing cannot filter by ID, a batch lists at most this many of the newest objects per
-/// read. The cost of a batch is therefore independent of the size of the project.
+/// Limits the listing of a collection that cannot filter by ID. A batch of `n` reads lists at most
+/// the newest `n * LISTED_PER_READ` objects, so its cost does not depend on the size of the
+/// project.
 const LISTED_PER_READ: usize = 2;
 
 type ReadResult = Result<Option<Value>, Failure>;
@@ -155,7 +157,8 @@ pub(crate) struct ObjectCache(Mutex<BTreeMap<(&'static str, String), CachedObjec
 /// Reads that are waiting for their batch to be sent, keyed by collection path.
 pub(crate) type PendingReads = Batches<ReadResult>;
 
-/// Rewrites a child object's ID to `PARENT:CHILD`, and keeps the original ID for `get_resource`.
+/// Rewrites the `id` of a nested object to `PARENT:CHILD`. The original ID moves to the `REFERENCE`
+/// field, which the template function `get_resource` returns.
 pub(crate) fn with_parent_id(parent: &str, mut child: Value) -> Value {
     let child_id = child["id"].take();
     child["id"] = format!("{parent}:{}", child_id.as_str().unwrap_or_default()).into();

@@ -91,11 +91,13 @@ impl Service {
             Self::KeyManager => Some("v1"),
             Self::ObjectStore | Self::Orchestration => None,
         };
-        // Old catalogs still list Keystone and Glance with versions that no longer exist.
+        // Drop the version from Keystone and Glance URLs, because old catalogs list API versions
+        // that no longer exist. The current version is appended below.
         if matches!(self, Self::Identity | Self::Image) {
             segments.pop_if(|last| is_version(last));
         }
-        // A project ID may follow the version.
+        // Append the API version unless the URL has a version. Check the last two segments, because
+        // a project ID may follow the version, as in `/v3/PROJECT`.
         if !segments.iter().rev().take(2).any(|it| is_version(it)) {
             segments.extend(current);
             segments.extend(project.filter(|_| self == Self::Volume));

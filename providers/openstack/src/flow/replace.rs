@@ -1,4 +1,5 @@
-//! Decides whether a changed property justifies a replacement, and forwards handover requests.
+//! Decides whether a changed property justifies a replacement. Also forwards handover requests, in
+//! which the old object releases ports or addresses that its replacement needs.
 
 use std::time::Duration;
 
@@ -73,7 +74,8 @@ impl Flow<'_> {
         Ok(value)
     }
 
-    /// Carries out a handover step on the object that is being replaced.
+    /// Carries out a handover step on the object that is being replaced, such as releasing its
+    /// ports for the new object, or restoring them after a failed replacement.
     pub(crate) async fn hand_over(
         &self,
         prior: Prior<'_>,
@@ -92,7 +94,8 @@ impl Flow<'_> {
             properties: prior.properties.unwrap_or(&unknown),
             attributes: prior.attributes,
         };
-        // Retry a restore here, because the engine only logs its failure. The engine retries the
+        // `Restore` gives the old object its ports or addresses back after a failed replacement.
+        // Retry that step here, because the engine only logs its failure. The engine retries the
         // other steps itself.
         if matches!(step, HandoverStep::Restore) {
             for pause in RESTORE_PAUSES {

@@ -52,7 +52,8 @@ impl ResourceType for Port {
     }
 
     fn complete_schema(&self, schema: &mut TypeSchema) {
-        // A port that is created before the network has a subnet never receives an address.
+        // Create a port after the subnets of its network. A port that is created before the network
+        // has a subnet never receives an address.
         comes_after(schema, &[("OS::Neutron::Subnet", "network", "network")]);
     }
 
@@ -156,8 +157,9 @@ impl ResourceType for Port {
                 let recorded = predecessor
                     .attributes
                     .and_then(|it| it.get("fixed_ips")?.as_array());
-                // A release only removes addresses. If the port has gained an address, it was
-                // changed by other means, so leave it alone.
+                // Restore the recorded addresses only if they include all current addresses. The
+                // release step only removes addresses, so a new address means that the port was
+                // changed by other means.
                 match recorded.filter(|recorded| current.iter().all(|it| recorded.contains(it))) {
                     Some(recorded) => recorded.clone(),
                     None => return Ok(()),
@@ -255,7 +257,8 @@ pub(super) async fn addresses_body(call: &Call<'_>, addresses: &[Value]) -> Resu
     Ok(entries.into())
 }
 
-/// Filters out the addresses that the replacement port declares.
+/// Returns `addresses` without the IP addresses that the replacement port needs. `successor` holds
+/// the properties of that port, including its `fixed_ips`.
 fn without_addresses_of(successor: &Values, addresses: &[Value]) -> Vec<Value> {
     let declared = successor.get("fixed_ips").and_then(Value::as_array);
     let is_needed = |address: &Value| {

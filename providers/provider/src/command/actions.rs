@@ -65,8 +65,8 @@ impl CommandProvider {
             environment,
             working_directory: invocation.spec.directory(),
             timeout: Some(invocation.spec.timeout),
-            // A background refresh (token 0) takes no lock, so it neither blocks an action nor
-            // waits for one.
+            // Take the instance lock, except for a background drift check, which has fencing token
+            // 0. Drift checks thus neither block an action nor wait for an action.
             exclusive: ctx.fencing_token > 0,
             log: output.as_ref().map(|output| output.path.clone()),
             log_key: output.as_ref().and_then(|output| output.key.clone()),
@@ -107,9 +107,9 @@ impl CommandProvider {
             attributes: None,
         };
         let ended = self.run(ctx, run).await.inspect_err(|failure| {
-            // A command that can never start leaves no object to delete, so remove the record,
-            // which may contain secrets. Keep the record after a transient failure, because another
-            // engine may still be running the command.
+            // If the command permanently failed to start, no object exists. Remove this host's
+            // record of the create, which may contain secrets. Keep the record after a transient
+            // failure, because another engine may still be running the command.
             if (failure.class, &failure.verdict)
                 == (FailureClass::Permanent, &FailureEffect::NothingDone)
             {
@@ -145,8 +145,9 @@ impl CommandProvider {
         let changed = self
             .run_update(ctx, program, &spec, id.clone(), printed)
             .await;
-        // Ownership transfers only once the update succeeds. Do not report the object as left
-        // behind, or the engine would delete it.
+        // The existing object is adopted only if `update` succeeds. After a failure, do not report
+        // `LeftBehind`, because the engine would then delete an object that this instance does not
+        // own.
         let changed = changed.map_err(|failure| match failure.verdict {
             FailureEffect::LeftBehind(_) => Failure::nothing_done(failure.class, failure.message),
             _ => failure,
@@ -191,8 +192,9 @@ impl CommandProvider {
                 failure
             }
             Err(reason) => {
-                // If the object was absent before the create, keep the record: a later `read` may
-                // succeed and needs to know the owner.
+                // `ours` means that the object did not exist before the create. In that case, keep
+                // this host's record of the create: if a later `read` finds the object, the record
+                // proves that this instance owns it.
                 if !ours {
                     RECORDS.remove(ctx);
                 }
@@ -284,15 +286,17 @@ impl CommandProvider {
                 "cannot delete the object: its `delete` command is not known",
             ));
         };
-        // The first release tainted any object found after a failed create without checking
-        // ownership. Do not delete such an object.
+        // Skip `delete` for a tainted object that Anneal's first release recorded (`spec.ours` is
+        // unset). That release claimed any object that it found after a failed create, so the
+        // object may have another owner.
         let not_ours = tainted && !prior.private.is_empty() && spec.ours.is_none();
         let Some(program) = spec.delete.as_ref().filter(|_| !not_ours) else {
             release_ownership(ctx, &spec, prior.physical_id);
             RECORDS.remove(ctx);
             return Ok(Applied::Deleted);
         };
-        // Commands such as `rm -f` also succeed if the new credentials cannot see the object.
+        // If the credentials have changed, first check that `read` still works. A `delete` such as
+        // `rm -f` would report success even if the new credentials cannot see the object.
         if spec.has_new_credentials() && spec.effective_read().is_some() {
             let found = self.read_attributes(ctx, &spec, prior).await;
             found.map_err(|failure| Failure::nothing_done(failure.class, failure.message))?;
@@ -310,7 +314,8 @@ impl CommandProvider {
             RECORDS.remove(ctx);
             return Ok(Applied::Deleted);
         }
-        // Many `delete` commands fail if the object is already gone.
+        // Many `delete` commands fail if the object is already gone. Treat the failure as success
+        // if `read` confirms the absence.
         if spec.effective_read().is_some()
             && matches!(
                 self.run_read(ctx, &spec, prior).await,
@@ -429,7 +434,8 @@ fn command_failure(
         Termination::Exited(code) => format!("`{action}` ended with exit code {code}"),
         Termination::Signalled(signal) => format!("`{action}` was killed by signal {signal}"),
         Termination::TimedOut { after_ms } => {
-            // The call's deadline may be shorter than the command's timeout.
+            // Report how long the command actually ran, capped at its timeout. The command is
+            // killed earlier if the provider call's deadline comes first.
             let time = Duration::from_millis(after_ms)
                 .min(spec.timeout)
                 .as_secs_f64();
@@ -450,7 +456,8 @@ fn command_failure(
         Some(left) => format!("{message}\n{left}"),
         None => message,
     };
-    // The guard has killed the command's processes, so the command can have no further effect.
+    // Never report an unknown outcome here. The guard has killed the command's processes, so the
+    // command can have no further effect.
     match object {
         Some(object) => Failure::left_behind(FailureClass::Transient, object, message),
         None => Failure::nothing_done(FailureClass::Transient, message),

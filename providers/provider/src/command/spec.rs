@@ -40,18 +40,20 @@ pub(super) struct CommandSpec {
     /// `None` in data written by the first release, which did not check.
     #[serde(default)]
     pub(super) ours: Option<bool>,
-    /// The identity of the last command that created or found the object.
+    /// The Unix user and environment under which a command last created or found the object. Used
+    /// to detect a change of credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) identity: Option<RunIdentity>,
-    /// The version of the secrets that the same command received.
+    /// The version of the namespace's secrets when a command last created or found the object.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) secrets_version: Option<u64>,
-    /// The home of the user who created the object. Relative paths start in this directory even
-    /// after the namespace's user changes, because elsewhere they would name other files.
+    /// The home directory of the Unix user who created the object. Relative paths are resolved
+    /// against this directory even after the namespace's user changes, so that they keep naming the
+    /// same files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) home: Option<PathBuf>,
-    /// The attributes that have contained a secret of the namespace, which may since have been
-    /// rotated.
+    /// Names of the attributes that have ever contained a secret of the namespace. The names are
+    /// stored because the secret may since have been rotated.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) secret_attributes: BTreeSet<String>,
 }
@@ -79,7 +81,8 @@ impl CommandSpec {
         })
     }
 
-    /// Carries over the fields of the instance's stored spec that no property determines.
+    /// Copies the fields that do not come from properties, such as `identity` and `home`, from the
+    /// spec stored in `prior`.
     pub(super) fn succeeding(mut self, prior: Prior<'_>) -> Self {
         if let Some(previous) = from_private::<Self>(prior.private) {
             self.identity = previous.identity;
@@ -97,7 +100,8 @@ impl CommandSpec {
         (self.identity, self.secrets_version) != (sandbox.identity(), sandbox.secrets_version())
     }
 
-    /// Returns the directory in which the commands run, unless the default applies.
+    /// Returns the commands' working directory: `working_directory` resolved against `home`, or
+    /// whichever of the two is set. Returns `None` if neither is set.
     pub(super) fn directory(&self) -> Option<PathBuf> {
         match (&self.home, &self.working_directory) {
             (Some(home), Some(directory)) => Some(home.join(directory)),
@@ -124,8 +128,8 @@ impl CommandSpec {
         from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
     }
 
-    /// Recovers the spec from the instance's private data, then from this host's record, then from
-    /// the previous properties.
+    /// Loads the `CommandSpec` of an existing instance from the first available source: its private
+    /// data, the record written on this host before the create, or its last applied properties.
     pub(super) fn from_prior_or_host(
         ctx: &CallContext,
         prior: Prior<'_>,

@@ -192,8 +192,8 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         let applied = from_private::<T>(prior.private);
         let expected = match (intended, prior.properties) {
             (Some(intended), _) => Some(parse_for_call(ctx, intended, applied.as_ref())?),
-            // Prefer the full properties if they match the private data, because the private data
-            // omits the file content.
+            // Rebuild the expected state from the last applied properties, because the private data
+            // omits the file's content. Fall back to the private data if the two disagree.
             (None, Some(properties)) => {
                 let parsed = parse_for_call::<T>(ctx, properties, applied.as_ref()).ok();
                 let parsed = parsed.filter(|parsed| to_private(parsed) == prior.private);
@@ -259,7 +259,8 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         };
         let call = ctx.clone();
         run_blocking(move || {
-            // A create without a record on this host never started.
+            // If the properties are unknown, use the path that the create recorded on this host.
+            // Without such a record, the create never started, so no object exists.
             let path = match path {
                 None => recorded_path(&call)?,
                 path => path,
@@ -375,7 +376,8 @@ pub(super) fn owner_at(ctx: &CallContext, path: &Path) -> Result<Option<TagOwner
 fn create<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Failure> {
     let path = &wanted.placement().path.clone();
     match owner_at(ctx, path)? {
-        // An earlier attempt of this create already succeeded.
+        // The path already has this instance's ownership tag, so an earlier attempt created the
+        // object. Update that object instead.
         Some(TagOwner::Ours) => return update(ctx, wanted),
         Some(existing) if !wanted.adopts_existing() => {
             return Ok(conflict(path, &existing, T::CONFLICT_HINT));
@@ -417,8 +419,9 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
         Some(TagOwner::Untagged) if is_hidden_by_mount::<T>(path) => {
             return Ok(Applied::Done(to_object_state(&wanted)));
         }
-        // An editor may drop a file's tag when saving, so an untagged file is repaired. An untagged
-        // directory is not ours.
+        // A directory without an ownership tag is not this instance's directory, so report the
+        // original as gone. An untagged file is repaired instead, because editors may drop the tag
+        // when saving.
         Some(TagOwner::Untagged) if !T::RECREATE_ON_CHANGE => return Ok(Applied::Gone),
         None | Some(TagOwner::Other(_)) => return Ok(Applied::Gone),
         Some(owner) => owner,
@@ -439,8 +442,12 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
     Ok(Applied::Done(to_object_state(&wanted)))
 }
 
-/// Records the inode identity of a tagged object, provided that the engine's user owns it. No other
-/// user could have created such an object, so this is safe even after a lost call.
+/// Records in `wanted` that the inode of `existing` is this instance's object, provided that the
+/// engine's Unix user owns the inode.
+///
+/// The ownership tag alone is no proof, because another user could copy the tag. That user could
+/// not create a file owned by the engine's user, so this check is safe even after an interrupted
+/// call.
 pub(super) fn record_identity<T: FsObject>(wanted: &mut T, existing: &OpenedObject) {
     if existing.owner_ids.0 == geteuid().as_raw() {
         wanted.placement_mut().object = Some(existing.identity);
@@ -460,7 +467,8 @@ fn open_if_content_matches<T: FsObject>(
     wanted: &T,
 ) -> Result<Option<OpenedObject>, Failure> {
     let entry = match inspect_path(path) {
-        // An unreadable file can still be recreated.
+        // Treat an unreadable file as having different content. The caller then replaces the file,
+        // which needs no read permission.
         Err(error) if T::RECREATE_ON_CHANGE && error.kind() == io::ErrorKind::PermissionDenied => {
             return Ok(None);
         }

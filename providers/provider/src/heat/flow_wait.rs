@@ -26,8 +26,8 @@ use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema}
 
 /// The name of the resource type.
 pub const TYPE: &str = "Anneal::Wait";
-/// The field of the signal with which the leader reports that a wall-clock deadline has passed. The
-/// value is the result of [`deadline_ms`].
+/// When a wait's wall-clock deadline passes, the leader sends the wait a signal that contains this
+/// field. The field's value is the deadline, as returned by [`deadline_ms`].
 pub const DEADLINE_FIELD: &str = "deadline_ms";
 
 /// Returns the deadline in a wait's private data, in milliseconds since the Unix epoch.
@@ -146,8 +146,9 @@ impl WaitState {
         })
     }
 
-    /// Ends the wait with the first signal or with the deadline, whichever came first in the log.
-    /// Returns the result, which is null unless the wait is now complete.
+    /// Checks the received signals, and ends the wait if the awaited signal has arrived or the
+    /// deadline has passed. If both have, the earlier event in the Raft log wins. Returns the
+    /// wait's result, or null if the wait is not complete.
     fn advance(
         &mut self,
         properties: &Values,
@@ -207,7 +208,8 @@ impl WaitState {
                 made: object,
                 longest: deadline.map(|deadline| deadline.saturating_sub(now)),
             }),
-            // Store the phase, so that a late signal cannot complete an automatic retry.
+            // Return the state with the failure, so that `TimedOut` is stored. Otherwise, a signal
+            // that arrives after the timeout could complete the wait during an automatic retry.
             Phase::TimedOut => {
                 let name = self.signal.unwrap_or_default();
                 let message = format!("timed out waiting for signal {name:?}");
@@ -278,7 +280,8 @@ impl InternalProvider for WaitProvider {
             _ if has_changed("signal") || has_changed("after") => true,
             Phase::Complete => false,
             Phase::Waiting => ["seconds", "until", "cursor"].into_iter().any(has_changed),
-            // Only an explicit retry arrives without the received signals.
+            // Restart a timed-out wait if a property changed or the operator requested a retry.
+            // Unlike an automatic retry, the operator's retry has `received` set to `None`.
             Phase::TimedOut => received.is_none() || !changed.is_empty(),
         };
         if restarts {

@@ -1,6 +1,6 @@
-//! Accepts the values that a remote object has at the paths in `ignore_changes`, so that an update
-//! sends these values back unchanged. Omitting them would not suffice, because PUT replaces the
-//! whole object.
+//! Implements `ignore_changes` for `Anneal::Http`. Reads the remote object's current values at the
+//! ignored paths, so that an update sends these values back unchanged. Omitting them would not
+//! suffice, because PUT replaces the whole object.
 
 use serde_json::Value;
 
@@ -41,12 +41,15 @@ impl HttpProvider {
         if !read.expects(response.status) {
             return Err(response.failure("read"));
         }
-        // A server that has never returned a declared field may not respond with JSON at all.
+        // Some servers never respond with JSON, so tolerate other content. Require JSON only if
+        // `seen_fields` shows that this server has returned JSON fields before.
         let mut found = match stored.seen_fields.is_empty() {
             true => response.json(),
             false => response.parsed("read")?,
         };
-        // The server adds top-level fields such as `id`, which an update must not send back.
+        // If `ignore_changes` covers the whole body, keep only the top-level fields that the
+        // template declares. The server adds others, such as `id`, which an update must not send
+        // back.
         if let (true, Value::Object(found)) = (request.paths.covers_pointer(&pointer), &mut found) {
             found.retain(|field, _| body.get(field).is_some());
         }

@@ -45,8 +45,9 @@ pub(super) fn differences(
     differences
 }
 
-/// Returns whether the object `found` shows every difference between the bodies `before` and
-/// `after`. A change to a field that the server does not return can never be confirmed.
+/// Returns whether the remote object `found` already has every change that the template makes, from
+/// the request body `before` to `after`. Returns `false` if a changed field cannot be checked
+/// because the server does not return that field.
 pub(super) fn has_changed_as_declared(
     before: &Value,
     after: &Value,
@@ -56,7 +57,8 @@ pub(super) fn has_changed_as_declared(
     let mut is_confirmed = true;
     visit_leaves(after, &mut String::new(), &mut |pointer, wanted| {
         let old = before.pointer(pointer);
-        // Matching ignores extra keys, so a value that also matches the old value proves nothing.
+        // The actual value must match the new value and must not match the old value.
+        // `values_match` ignores extra keys, so an unchanged value could match both.
         let is_new = |actual: &Value| {
             values_match(wanted, actual) && !old.is_some_and(|old| values_match(old, actual))
         };
@@ -69,8 +71,8 @@ pub(super) fn has_changed_as_declared(
     is_confirmed
 }
 
-/// Returns the body that describes the object `found` as it is now: the object's fields, plus the
-/// declared placeholders and the declared fields that the server has never returned, such as
+/// Builds a request body from the current state of the remote object, `found`. Two kinds of
+/// declared values are kept: placeholders, and fields that the server has never returned, such as
 /// passwords. Returns `None` if the server has removed the value at `pointer`.
 pub(super) fn current_body(
     declared: &Value,
@@ -101,9 +103,11 @@ pub(super) fn current_body(
     }
 }
 
-/// Checks the ownership tags in the object `found`. For each tag placeholder in the request body
-/// `sent`, calls `accept` with the placeholder and the value at the same position in `found`.
-/// Returns `None` if the object contains no tag.
+/// Returns whether `accept` approves all ownership tags in the remote object `found`, or `None` if
+/// the object has no tag.
+///
+/// The request body `sent` shows where the tags are: at each `{instance}` or `{key}` placeholder.
+/// `accept` receives the placeholder and the value at the same position in `found`.
 pub(super) fn check_tags(
     sent: &Value,
     found: &Value,

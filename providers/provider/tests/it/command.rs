@@ -199,8 +199,8 @@ async fn failed_create_with_read_reports_leftovers() {
         "{partial:?}"
     );
 
-    // The physical id alone must be enough to delete the leftover, because the engine may have
-    // stored no other state.
+    // Delete the object that the failed create left behind, passing only its physical id. The
+    // engine may have stored no other state.
     assert_eq!(records(), 1);
     let left = anneal_provider::ObjectState {
         physical_id: "cluster-1-create-1".to_owned(),
@@ -304,8 +304,8 @@ async fn unrecorded_lost_create_is_absent_only_if_host_bound() {
         probe(&provider, &call, COMMAND, aim).await,
         Observed::absent()
     );
-    // If the instance is not host-bound, the create may have run on another host, so a missing
-    // record proves nothing.
+    // If the instance is not host-bound, the create may have run on another host. This host having
+    // no record of the command then does not prove that the object is absent.
     call.ctx.host_bound = false;
     let failure = failed_probe(&provider, &call, COMMAND, aim).await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell);

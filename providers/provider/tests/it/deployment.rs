@@ -227,7 +227,8 @@ async fn changing_a_group_server_does_not_redeploy_the_rest() {
     let url = input(&deployment(&grown, "s-4"), "deploy_signal_id");
     assert!(url.as_str().unwrap().ends_with(".c%2Fd%3F"), "{url}");
     let target = (&provider, &later);
-    // `b` now refers to a different server, which has not signalled yet.
+    // The group member `b` now refers to a different server. Signal 12 came from the old server, so
+    // the deployment keeps waiting until the new server signals.
     let mut received = vec![good("a", 11), good("b", 12), good("c/d?", 21)];
     expect_waiting(deliver_signals(target, (GROUP, &three), &grown, &received).await);
     received[1] = good("b", 22);
@@ -237,7 +238,8 @@ async fn changing_a_group_server_does_not_redeploy_the_rest() {
         json!({"a": "a", "b": "b", "c/d?": "c/d?"})
     );
 
-    // After servers are removed, the signals already received complete the deployment.
+    // Shrink the group to a single server. That server has already signalled, so the update
+    // completes without a new signal.
     let one = group(json!({"a": "s-1"}));
     let last = host.call("7", 30);
     let less = expect_waiting(update(&provider, &last, GROUP, &ready, &one).await);
@@ -293,7 +295,8 @@ async fn component_runs_for_the_actions_of_its_configs() {
     let published = &made.attributes["deployments"]["s-1"]["config"]["configs"];
     assert_eq!(published[0]["actions"], json!(["CREATE", "UPDATE"]));
 
-    // A suspension waits for the create, whose signal does not count for the next run.
+    // Suspend while the create is still waiting. The first signal completes the create and starts
+    // the `SUSPEND` run, which needs a signal of its own.
     wanted.insert("suspended".to_owned(), true.into());
     let (call, mut signals) = (
         host.call("7", 20),
@@ -424,7 +427,8 @@ async fn default_of_a_string_input_is_a_string_and_replaces_no_earlier_deploymen
     let published = ["port", "debug", "workers"].map(|name| input(deployment, name));
     assert_eq!(json!(published), json!(["8080", "True", 2]));
 
-    // Earlier releases stored the number.
+    // Simulate private data from an earlier release, which stored the port as a number instead of a
+    // string. The difference must not start a new deployment.
     let mut stored: Value = serde_json::from_slice(&made.private).unwrap();
     let port = stored.pointer_mut("/to_do//inputs/0/value");
     *port.expect("the published value") = 8080.into();

@@ -33,7 +33,8 @@ pub(super) static SCHEMA: LazyLock<Arc<Schema>> = LazyLock::new(|| {
 });
 static STATE_TYPE: LazyLock<Type> = LazyLock::new(|| SCHEMA.block.implied_type());
 
-/// A decoded object, with the record that holds its taint.
+/// The decoded state of a `terraform_data` object, and the stored record that says whether the
+/// object is tainted.
 struct DataObject {
     state: Value,
     record: StoredObject,
@@ -69,7 +70,8 @@ impl DataObject {
         Ok(Self { state, record })
     }
 
-    /// Loads the stored object. Without a record, as after a manual `resolve`, only the id is known.
+    /// Decodes the object from the instance's private data. If there is no private data, as after
+    /// `anneal resource resolve`, returns an object that has only an id.
     fn load(prior: Prior<'_>) -> Result<Option<Self>, Failure> {
         match StoredObject::from_private(prior.private)? {
             Some(record) => Self::decode(record).map(Some),
@@ -125,8 +127,11 @@ pub(super) fn plan(request: PlanRequest<'_>) -> Result<PlannedAction, Failure> {
     Ok(object.map_or(PlannedAction::Create, |object| object.action(&config)))
 }
 
-/// Creates the object. Its id is derived from the idempotency key, so that the probe of a lost
-/// create finds the id that the provisioners saw.
+/// Creates a `terraform_data` object.
+///
+/// The id is derived from the idempotency key instead of being random. Provisioners may already
+/// have used the id when the result of a create is lost, so the probe that follows must compute the
+/// same id.
 pub(super) fn create(ctx: &CallContext, properties: &Values) -> Result<ObjectState, Failure> {
     let hex = digest([NAME.as_bytes(), ctx.idempotency_key.as_bytes()]);
     let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &hex[group]);
@@ -164,7 +169,8 @@ pub(super) fn read(ctx: &CallContext, prior: Prior<'_>) -> Result<Observed, Fail
     })))
 }
 
-/// Returns the stored arguments, which differ from the applied properties only after an import.
+/// Implements `ignore_changes`, using the stored `input` and `triggers_replace` as the object's
+/// actual values. These values differ from the last applied properties only after an import.
 pub(super) fn accept(request: AcceptRequest<'_>) -> Result<Option<Accepted>, Failure> {
     let Some(object) = DataObject::load(request.prior)? else {
         return Ok(None);

@@ -1,7 +1,8 @@
 //! Records which archives an unpacked package came from.
 //!
-//! A lock file that was written on another platform often has only the `zh:` hash of this
-//! platform's archive. The record allows verifying the package after the archive is gone.
+//! A lock file can list the hash of a package's zip archive (`zh:`) or of its unpacked files
+//! (`h1:`). A lock file from another platform often has only the archive hash for this platform.
+//! With this record, the package can be checked against that hash after the archive is deleted.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -13,26 +14,30 @@ use tempfile::NamedTempFile;
 use super::digest::hex;
 use super::sources::ProviderSources;
 
-/// The directory of records within the host directory.
+/// The subdirectory of the host directory that stores the `Provenance` records of packages.
 const RECORDS_DIR: &str = "provider-archives";
 
 /// The origin of the package with a given `h1:` hash. All digests are hex SHA-256.
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Provenance {
-    /// Digests of the archives that unpacked to this package.
+    /// Digests of the zip archives from which this package has been unpacked.
     pub(super) archives: BTreeSet<String>,
-    /// Digests that the publisher signed for the same version, for all platforms.
+    /// Digests from the publisher's signed checksum list for this provider version. The list covers
+    /// the archives of all platforms.
     pub(super) signed: BTreeSet<String>,
 }
 
 impl Provenance {
-    /// Returns an empty record if the origin is unknown.
+    /// Loads the provenance of the package whose `h1:` hash is `contents`. Returns an empty value
+    /// if the record is missing or unreadable.
     pub(super) fn read(places: &ProviderSources, contents: &str) -> Self {
         let text = fs::read(path(places, contents)).unwrap_or_default();
         serde_json::from_slice(&text).unwrap_or_default()
     }
 
-    /// Adds an archive to the record. After a failed write, the archive is fetched again if needed.
+    /// Records that the package with the `h1:` hash `contents` was unpacked from the archive with
+    /// the digest `archive`. Write errors are harmless, because the archive can be downloaded again
+    /// for verification.
     pub(super) fn record(
         places: &ProviderSources,
         contents: &str,

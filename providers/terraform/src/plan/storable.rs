@@ -43,8 +43,12 @@ fn many(nesting: Nesting, of: Members<'_>, value: &Value) -> Value {
     }
 }
 
-/// Replaces the declared parts of a value's type by tuples, objects and untyped nulls. A collection
-/// of objects with dynamic attributes is stored together with a type of this form.
+/// Converts `value` to the type that would be inferred without a schema: lists and sets become
+/// tuples, maps become objects, and nulls become untyped. Parts that `declared` leaves dynamic keep
+/// their types.
+///
+/// A stored state uses this form for the type of each collection whose objects have dynamic
+/// attributes.
 fn with_inferred_type(value: &Value, declared: &Type) -> Value {
     let part = |ty: Option<&Type>, value: &Value| {
         with_inferred_type(value, ty.or(declared.element()).unwrap_or(&Type::Dynamic))

@@ -42,7 +42,8 @@ impl Router {
         let provider = self.route(&ctx.config);
         let cause = match LostProvisioning::find(self.provisioners.as_ref(), ctx, aim).await? {
             LostProvisioning::Complete => return provider.look(ctx, request).await,
-            // A built-in type has no other effect, so its create can simply be repeated.
+            // A built-in type has no external object and no provisioner has run, so the lost create
+            // had no effect. Report the object as absent, so that the engine repeats the create.
             LostProvisioning::NotStarted if is_builtin(&ctx.config) => {
                 return Ok(Observed::absent());
             }
@@ -51,7 +52,9 @@ impl Router {
             }
             LostProvisioning::Failed(cause) => cause,
         };
-        // The built-in object must be recorded even if its properties are no longer known.
+        // The probe of a built-in type such as `terraform_data` rebuilds the object from the
+        // properties of the create. If those properties are no longer known, pass an empty map, so
+        // that the probe still returns an object to mark as tainted.
         let none = Values::new();
         let fallback = is_builtin(&ctx.config).then_some(&none);
         let aim = Some(Aim {
@@ -76,12 +79,15 @@ impl Provider for Router {
         _properties: &Values,
         _unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        // Validation happens in `offline`, which knows the types that the template uses.
+        // Properties are validated by `offline::PluginTypes` instead, which has loaded the schemas
+        // of the types that the template uses.
         Vec::new()
     }
 
     fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        // Ambiguous cases are settled later by reading the object. See `resolve_target`.
+        // Treat objects as moved only if both configurations set the region, project or account,
+        // and the values differ. If only one configuration sets such a key, `resolve_target`
+        // decides later by reading the object.
         !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
     }
 

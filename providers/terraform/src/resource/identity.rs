@@ -8,7 +8,9 @@ use crate::stored::StoredObject;
 use crate::wire::{ResourceIdentityData, UpgradeResourceIdentityRequest};
 
 impl Resource<'_> {
-    /// Returns the schema version and the JSON of an identity that can be stored.
+    /// Converts a resource identity from the provider into its stored form, `(identity schema
+    /// version, JSON)`. Returns `None` if the type has no identity schema, or if the identity is
+    /// missing, unknown or entirely null.
     pub(super) fn identity_to_store(
         &self,
         identity: Option<&ResourceIdentityData>,
@@ -25,7 +27,8 @@ impl Resource<'_> {
         if stored.identity.is_empty() {
             return Ok(None);
         }
-        // An older provider cannot use the identity, and locates the object by its state.
+        // Drop the identity if the provider is too old to know its schema version. Such a provider
+        // locates the object by its state instead.
         let (schema, version) = (
             self.session.identities.get(self.type_name),
             stored.identity_schema_version,

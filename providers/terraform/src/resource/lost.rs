@@ -49,8 +49,9 @@ impl Resource<'_> {
         let response = match outcome {
             Outcome::Answered(Ok(response)) => response,
             Outcome::Answered(Err(CallError::Gone { begun: false, .. })) => return Ok(None),
-            // An object with the same name may belong to another owner, so search by name only if
-            // the original host is unavailable.
+            // This host ran the create but has no usable response, so the operator must state
+            // whether the object exists. Do not search by name, which could find another owner's
+            // object. That search is reserved for when the host that ran the create is unavailable.
             Outcome::Answered(Err(error)) if ctx.host_bound => {
                 let message = format!("{}: {error}", self.provider());
                 return Err(Failure::cannot_tell(message));
@@ -70,7 +71,8 @@ impl Resource<'_> {
             return Ok(None);
         }
         if state.is_null() {
-            // The provider reported success, so an object that cannot be found may just not be
+            // The provider reported success but returned no state, so search for the object. If the
+            // search finds nothing, the outcome stays unknown, because the object may not be
             // visible yet.
             let Some(object) = self.search_lost_create(wanted, NO_STATE_RETURNED).await? else {
                 let message = format!("{}: {NO_STATE_RETURNED}", self.provider());
@@ -80,8 +82,8 @@ impl Resource<'_> {
         }
         let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
         let config = config.filter(|_| !has_failed);
-        // The original plan was not stored, so plan again. The protocol requires plans to be
-        // repeatable.
+        // The result of the create must be checked against its plan, but that plan was not stored.
+        // Plan the create again; the plugin protocol requires plans to be repeatable.
         let planned = match &config {
             Some(config) => self.plan(None, config.clone()).await.ok(),
             None => None,
@@ -99,16 +101,17 @@ impl Resource<'_> {
         }))
     }
 
-    /// Waits for a lost call to finish and returns the realm in which the call ran, if this host
-    /// recorded the realm.
+    /// Waits until the lost call with the idempotency key `key` has finished. Returns the realm
+    /// (region, project or account) that the call targeted, or `None` if this host did not record
+    /// the realm.
     pub(crate) async fn lost_realm(&self, key: &str) -> Result<Option<String>, Failure> {
         self.wait_for_lost_call(key).await?;
         let realm = self.session.client.realm_of(key).await;
         realm.map_err(|error| self.call_failure(&error))
     }
 
-    /// Finds an object that has no stored state, using the id from a report that arrived after its
-    /// assignment had ended. Returns `None` if the object does not exist.
+    /// Finds an object for which only the id is stored. This happens when an engine reports a
+    /// result after its assignment has ended. Returns `None` if the object does not exist.
     pub(crate) async fn find_reported(&self, id: &str) -> Result<Option<ExistingObject>, Failure> {
         let cannot_tell = |reason: &str| {
             let message = format!("{}: {reason}", self.provider());
@@ -146,7 +149,8 @@ impl Resource<'_> {
     /// declared identity and agrees with the declared properties. If none matches, the engine
     /// proceeds with a create, which the cloud rejects if the name is taken.
     pub(crate) async fn find_leftover(&self, wanted: &Values) -> Result<Option<String>, Failure> {
-        // During a preview, some required properties may still be unknown.
+        // Skip the search if the properties do not form a valid configuration. This can happen
+        // during a preview, when required properties may still be unknown.
         let Ok(config) = self.config(wanted, &[]) else {
             return Ok(None);
         };
@@ -174,7 +178,9 @@ impl Resource<'_> {
         };
         let config = self.config(wanted, &[])?;
         let mut search = self.search(wanted, config.clone()).await?;
-        // Listing is the last resort. If that fails too, the operator has to decide.
+        // If the direct search was inconclusive or denied, list all objects of the type and look
+        // for a match. If listing finds no match either, the operator must state whether the object
+        // exists.
         if matches!(
             search,
             SearchResult::Inconclusive(_) | SearchResult::Denied(_)
@@ -201,7 +207,8 @@ impl Resource<'_> {
             (Some(identity), _) => match self.find("", Some(identity)).await {
                 Ok(Some(object)) => object,
                 Ok(None) => return Ok(SearchResult::Absent),
-                // Many providers report a missing object as an import error.
+                // Treat a permanent import error as inconclusive. Many providers return such an
+                // error for a missing object, but the error could also have another cause.
                 Err(failure) if failure.class == FailureClass::Permanent => {
                     return Ok(SearchResult::Inconclusive(format!(
                         "the search failed: {}",

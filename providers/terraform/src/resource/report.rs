@@ -63,7 +63,8 @@ impl Resource<'_> {
     ) -> Result<Observed, Failure> {
         let mut found = Vec::new();
         if self.is_moved {
-            // The realm may be secret, so redact both values.
+            // Report the changed region, project or account as a difference. These settings may
+            // come from secrets, so redact the old and the new value.
             let secret = || Json::from("******");
             found.push(PropertyDifference {
                 path: realm_path(),
@@ -71,7 +72,8 @@ impl Resource<'_> {
                 found: secret(),
             });
         }
-        // A tainted object must be recorded even if the provider cannot plan from its state.
+        // Do not plan for a tainted object. Planning from its state may fail, and the object must
+        // be reported regardless.
         if let Some(properties) = properties.filter(|_| !object.is_tainted) {
             let config = self.config(properties, &[])?;
             let planned = self.plan(Some(&object), config).await?;

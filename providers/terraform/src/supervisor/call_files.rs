@@ -1,7 +1,11 @@
-//! Writes call files atomically and durably, with few disk flushes.
+//! Writes the files that record apply calls, atomically and durably.
 //!
-//! A call holds an engine's slot while its files are flushed. A claim is therefore a hard link to a
-//! file that is already on disk, and concurrent calls share the flushes of the directory.
+//! A call's file first holds a *claim*, which names the supervisor that runs the call. The response
+//! later replaces the claim.
+//!
+//! A call uses engine capacity while it waits for the disk, so this module minimizes flushes. Each
+//! claim is a hard link to a file that is already on disk, and concurrent calls share a single
+//! flush of the directory.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -18,9 +22,9 @@ pub(super) const TEMP_PREFIX: &[u8] = b".unfinished-";
 /// Writes files that only the owner can read. A file is never modified, only replaced or removed.
 pub(super) struct CallFiles {
     dir: PathBuf,
-    /// The content of all claims of this supervisor.
+    /// The bytes that mark a call file as claimed by this supervisor. The same for every call.
     claim: Vec<u8>,
-    /// The file that claims link to.
+    /// A file that contains `claim`. A call is claimed by creating a hard link to this file.
     claim_path: PathBuf,
     claim_written: OnceCell<()>,
     directory_flush: GroupCommit,
@@ -37,13 +41,15 @@ impl CallFiles {
         }
     }
 
-    /// Creates the file `name` with this supervisor's claim. Fails if the file exists.
+    /// Records that this supervisor runs a call, by durably creating the call's file `name` with
+    /// the supervisor's name as its content. Fails if the file exists.
     pub(super) async fn claim(&self, name: &str) -> io::Result<()> {
         let path = self.dir.join(name);
         let write_claim = || self.write(self.claim_path.clone(), self.claim.clone(), false);
         let written = self.claim_written.get_or_try_init(write_claim).await;
         let linked = written.and_then(|()| fs::hard_link(&self.claim_path, &path));
-        // The file system may lack hard links, or limit their number.
+        // If linking fails, write the claim as a regular file. The file system may not support hard
+        // links, or may limit the number of links to a file.
         if linked.is_err() {
             self.write(path, self.claim.clone(), true).await?;
         }
@@ -56,7 +62,8 @@ impl CallFiles {
         self.flush_directory().await
     }
 
-    /// Writes and flushes a file, but not its directory. If `is_new` is set, fails if `path` exists.
+    /// Atomically writes `bytes` to `path` and syncs the file's data. Does not sync the directory.
+    /// An existing file is replaced, unless `is_new` is set, in which case the write fails.
     async fn write(&self, path: PathBuf, bytes: Vec<u8>, is_new: bool) -> io::Result<()> {
         let dir = self.dir.clone();
         blocking(move || {
@@ -86,7 +93,8 @@ async fn blocking(work: impl FnOnce() -> io::Result<()> + Send + 'static) -> io:
     result.map_err(io::Error::other)?
 }
 
-/// Lets concurrent writers share a flush.
+/// Batches directory syncs, so that a single `fsync` can make the writes of several concurrent
+/// callers durable.
 #[derive(Default)]
 struct GroupCommit {
     /// Number of flushes started so far.
@@ -96,8 +104,9 @@ struct GroupCommit {
 }
 
 impl GroupCommit {
-    /// Runs `flush`, unless another flush starts after this call and succeeds. A flush that is
-    /// already running may have missed the caller's write.
+    /// Waits until a flush has covered the caller's earlier write. Skips `flush` if another
+    /// writer's flush starts after this call and succeeds. A flush that was already running does
+    /// not count, because it may have missed the write.
     async fn run(&self, flush: impl Future<Output = io::Result<()>>) -> io::Result<()> {
         let started_before = self.started.load(Ordering::SeqCst);
         let mut completed = self.completed.lock().await;

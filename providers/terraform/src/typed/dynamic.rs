@@ -8,8 +8,9 @@ use super::ConfigBuilder;
 use crate::value::{Type, Value, ValueExt as _, null};
 
 impl ConfigBuilder<'_> {
-    /// Returns the type that the configuration recorded for the value at `path`, or the dynamic
-    /// type if none is recorded.
+    /// Returns the Terraform type of the property value at `path`. JSON cannot express such types,
+    /// so a Terraform configuration records them next to the properties. Returns the dynamic type
+    /// if no type is recorded.
     pub(super) fn recorded_type(&self, path: &PropertyPath) -> Type {
         let recorded = self.types.zip(path.top());
         let recorded = recorded.and_then(|(types, name)| decode_type(types.get(name)?).ok());
@@ -20,8 +21,9 @@ impl ConfigBuilder<'_> {
         of.clone()
     }
 
-    /// Converts a value for a dynamically typed attribute. Where the value does not fit the
-    /// `recorded` type, as after `ignore_changes` kept an older part, the type is inferred.
+    /// Converts a value for a dynamically typed attribute, using the type that the configuration
+    /// `recorded`. If part of the value does not fit that type, its type is inferred from the JSON.
+    /// This can happen when `ignore_changes` has kept part of an older value.
     pub(super) fn convert_dynamic(
         &self,
         path: &PropertyPath,
@@ -37,7 +39,8 @@ impl ConfigBuilder<'_> {
         match (json, recorded) {
             _ if self.is_unknown(path) => Value::dynamic(),
             (Json::Null, _) => Value::null(recorded.clone()),
-            // Numbers that JSON parsers would round travel as strings.
+            // Numbers that a JSON parser would round are passed as strings. The recorded type shows
+            // that this string is such a number, so convert it back.
             (Json::String(text), Type::Number) => {
                 Value::decimal(text).unwrap_or_else(|| Value::string(text))
             }

@@ -1,4 +1,5 @@
-//! Builds values whose declared type may contain dynamic parts.
+//! Constructors for Terraform values, including collections whose schema leaves the element type
+//! open (dynamic).
 
 use std::sync::LazyLock;
 
@@ -31,8 +32,11 @@ pub(crate) fn map_of<K: Into<Name>>(declared: &Type, entries: Vec<(K, Value)>) -
     Value::map(element, entries)
 }
 
-/// Resolves the dynamic parts of `declared` if all elements have the same type. Templates may mix
-/// types in such a collection, and then each element is encoded with its own type.
+/// Chooses the element type of a collection, normally the schema's type `declared`.
+///
+/// If `declared` is wholly or partly dynamic and all elements have the same type, returns that type
+/// instead. Templates may also mix types in a dynamic collection. The type then stays dynamic, and
+/// each element is encoded with its own type.
 fn element_type<'v>(declared: &Type, elements: impl Iterator<Item = &'v Value>) -> Type {
     let mut types = elements.map(Value::ty);
     match types.next() {

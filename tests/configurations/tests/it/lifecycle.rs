@@ -5,12 +5,14 @@ use std::process::{Child, Stdio};
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
-/// Returns a `rehearsal_thing` block whose object has the name of the resource.
+/// Returns the HCL of a `rehearsal_thing` resource. `name` is both the block's label and its `name`
+/// argument, and `body` holds any further arguments.
 pub(crate) fn thing(name: &str, body: &str) -> String {
     format!("resource \"rehearsal_thing\" \"{name}\" {{\n  name = \"{name}\"\n{body}\n}}\n")
 }
 
-/// Applies `blocks` on a running member, and discards the record of the creates.
+/// Creates a project from `blocks`, starts a member and applies the project. Clears the fake
+/// cloud's change log, so that the test sees only later changes.
 pub(crate) fn applied(blocks: &[String]) -> Project {
     let project = Project::new(&blocks.concat()).with_provider().served();
     project.apply();
@@ -269,8 +271,8 @@ fn local_apply_does_not_continue_the_work_of_another_stack() {
     project.ok(&other);
 }
 
-/// Starts an apply of `a` and its dependent `b`. Returns once the provider has created `a`, and
-/// withholds its response until `../hang` is removed.
+/// Starts an apply of `a` and its dependent `b`, and returns once the provider has created `a`. The
+/// provider withholds its response until the file `../hang` is removed.
 fn start_hanging_apply() -> (Project, Child) {
     let project = Project::new("").with_provider().served();
     project.write("../hang", "");

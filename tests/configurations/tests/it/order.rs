@@ -1,4 +1,5 @@
-//! The order of the actions in an apply, and the absence of actions that its plan does not show.
+//! Tests that an apply runs its actions in the right order, and runs no action that the plan did
+//! not show.
 
 use anneal_test_configurations::{Project, ROOT};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
@@ -7,7 +8,8 @@ use crate::lifecycle::{applied, assert_applies, spawn_apply, thing};
 
 const CREATE_FIRST: &str = "lifecycle { create_before_destroy = true }";
 
-/// Makes the provider fail an `operation` until `../fault` is removed.
+/// Returns resource arguments that make the test provider fail `operation` for as long as the file
+/// `../fault` exists, and creates that file.
 fn fault(project: &Project, operation: &str) -> String {
     project.write("../fault", "");
     let file = project.path("../fault");
@@ -18,7 +20,8 @@ fn clear_fault(project: &Project) {
     std::fs::remove_file(project.path("../fault")).unwrap();
 }
 
-/// Applies `blocks` to a project without objects, and discards the record of the creates.
+/// Runs the first apply of a project, with `blocks` as its `main.tf`. Clears the fake cloud's
+/// change log, so that the test sees only later changes.
 fn apply_initial(project: &Project, blocks: &[String]) {
     project.write("main.tf", &blocks.concat());
     project.apply();
@@ -253,7 +256,7 @@ fn drift_of_a_skipped_dependent_is_not_healed_with_unreviewed_inputs() {
     project.cloud.set_value("b", 9);
     let check = project.anneal().run(&["stack", "check", ROOT]);
     assert!(check.out.contains("rehearsal_thing.b"), "{check:#?}");
-    // An apply waits for any repair that the check has started.
+    // Apply again only to wait for any drift repair that `stack check` may have started.
     project.ok(&targeted);
     assert_eq!(project.cloud.take_changes(), ["update a"]);
     assert_applies(&project, &[], &["update b"]);

@@ -98,7 +98,8 @@ pub(crate) fn handle(world: &mut World, request: &ApiRequest) -> ApiResult {
     }
 }
 
-/// Returns the fields of a new secret that the request does not contain.
+/// Returns the default and derived fields of a new Barbican secret. Fails if the request has a
+/// payload but no content type.
 fn secret(body: &Value) -> Result<Value, Box<ApiResponse>> {
     let mut secret = json!({ "metadata": {}, "mode": null, "algorithm": null, "bit_length": null });
     if body["payload"].is_string() {
@@ -115,7 +116,7 @@ fn list<'a>(
     objects: impl Iterator<Item = &'a Value>,
 ) -> ApiResult {
     let number = |name| request.query_param(name)?.parse::<usize>().ok();
-    // Barbican decodes the name of a secret a second time.
+    // Barbican URL-decodes the `name` filter twice for secrets, so a literal `+` becomes a space.
     let name = request.query_param("name").map(|name| match key {
         "secrets" => name.replace('+', " "),
         _ => name.to_owned(),

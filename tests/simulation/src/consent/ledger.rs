@@ -1,4 +1,5 @@
-//! The oracle's record of what users have consented to in a stack.
+//! Tracks which objects of a stack users have agreed to destroy. The consent checker
+//! (`ConsentOracle`) keeps this record independently of the state machine.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -23,7 +24,7 @@ fn items(set: &[SetResource], remove: &[Text]) -> Vec<Item> {
         .collect()
 }
 
-/// The items of each staged change.
+/// The resources that each staged (multi-entry) change sets or removes, by request id.
 #[derive(Default)]
 pub(super) struct StagedItems(BTreeMap<RequestId, Vec<Item>>);
 
@@ -36,38 +37,46 @@ impl StagedItems {
     }
 }
 
-/// The consent in a stack. Resources are identified by name.
+/// Records which objects of a stack may be destroyed, and why. Resources are identified by name.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
     /// The definitions of the newest revision.
     declared: BTreeMap<Text, Digest>,
-    /// Instances that a plan or an operator has listed.
+    /// Instances whose destruction was approved by an applied plan or by an operator.
     approved: BTreeSet<InstanceId>,
     /// Instances that an operator has marked as unhealthy.
     marked: BTreeSet<InstanceId>,
     /// Resources that a user or a scaling signal has removed.
     removed: BTreeSet<Text>,
-    /// Resources that a submission without a plan has changed, and their transitive dependents.
+    /// Resources that a user changed by submitting directly, without a plan, and their transitive
+    /// dependents. Such a submission implies consent to replace them.
     submitted: BTreeSet<Text>,
-    /// Resources that had settled when an automatic change reached them. Their pending change does
-    /// not follow from any submission.
+    /// Resources that were up to date until drift or an automatic revision made another change
+    /// necessary. No user requested that change, so consent given for an earlier change does not
+    /// cover it.
     repairing: BTreeSet<Text>,
-    /// Unsettled resources that are affected by any change other than a submission without a plan.
+    /// Resources whose pending change may legitimately wait for approval, because the change was
+    /// caused by drift, a plan, or anything else other than a user's direct submission.
     pub(super) disturbed: BTreeSet<Text>,
-    /// Resources that the current entry changes automatically.
+    /// Resources that the current log entry changes without a user's request. `propagate` extends
+    /// the effect to the resources that reference them.
     newly_automatic: BTreeSet<Text>,
     /// Resources whose drift the current entry starts to repair.
     newly_drifted: BTreeSet<Text>,
-    /// Settled instances that drift reached after their approval.
+    /// Instances that had reached their desired state before drift affected them. Any approval
+    /// given before the drift is outdated, and does not permit replacing them.
     overtaken: BTreeSet<InstanceId>,
-    /// Set if the current entry is a submission without a plan.
+    /// Set if the log entry being processed is a change that a user submitted directly, instead of
+    /// by applying a plan.
     is_submitting: bool,
-    /// Set until a change that started at an old feature level has converged.
+    /// Set from the time the cluster starts to enforce consent until the stack next converges.
+    /// Pending changes may be older than the enforcement, so they are assumed to have consent.
     predates_consent: bool,
 }
 
 impl Ledger {
-    /// Returns a coverage label for the consent to destroy an instance, or `None` without consent.
+    /// Returns the reason why the instance may be destroyed, as a label for the coverage counters.
+    /// Returns `None` if the destruction has no consent.
     pub(super) fn consent(&self, entry: &Entry, id: InstanceId) -> Option<&'static str> {
         let resource = entry.after.instances[&id].resource;
         let name = &entry.after.resources[&resource].name;
@@ -92,7 +101,8 @@ impl Ledger {
         }
     }
 
-    /// Returns whether users asked for the resource's pending change, and for no other reason.
+    /// Returns whether the resource's pending change comes only from a user who changed or removed
+    /// the resource, and not from drift or another cause. Such a change must not wait for approval.
     pub(super) fn is_plain(&self, model: &ReferenceModel, id: ResourceId) -> bool {
         let name = &model.resources[&id].name;
         match model.is_desired(id) {
@@ -101,7 +111,8 @@ impl Ledger {
         }
     }
 
-    /// Records the consent of a request to the stack `id`. Ignores rejected and repeated requests.
+    /// Records which deletions and replacements the request in `entry` permits in stack `id`.
+    /// Ignores rejected and duplicate requests.
     pub(super) fn record_request(&mut self, id: StackId, entry: &Entry, staged: &StagedItems) {
         if entry.applied.rows.is_empty() {
             return;
@@ -175,7 +186,8 @@ impl Ledger {
         for instance in &self.marked {
             let row = entry.before.instances.get(instance);
             if let Some(row) = row.filter(|row| row.drift == Some(ReportedDrift::Marked)) {
-                // The deferred replacement becomes a part of this change.
+                // An operator marked this instance as unhealthy, so the next change to its stack
+                // replaces the instance. The change being recorded here triggers that replacement.
                 let name = &entry.before.resources[&row.resource].name;
                 self.disturbed.insert(name.clone());
                 self.repairing.clear();
@@ -196,8 +208,9 @@ impl Ledger {
         }
     }
 
-    /// Records a plan, which consents to exactly what the plan lists. Earlier changes that are still
-    /// queued keep their consent.
+    /// Records that a user applied a plan. The plan permits destroying only the instances that it
+    /// lists. Consent from earlier changes that were submitted without a plan is withdrawn, unless
+    /// the stack still has changes queued.
     fn record_plan(
         &mut self,
         id: StackId,
@@ -240,13 +253,15 @@ impl Ledger {
         self.newly_drifted.insert(name.clone());
     }
 
-    /// Records drift of a resource, or a change by an automatic revision.
+    /// Records that the resource must change for a reason other than a user's request: drift, or a
+    /// revision that Anneal created automatically.
     fn record_automatic_change(&mut self, name: &Text) {
         self.disturbed.insert(name.clone());
         self.newly_automatic.insert(name.clone());
     }
 
-    /// Extends changes to the dependents that reference a changed resource.
+    /// Adds the transitive dependents of changed resources to the ledger's sets, because a change
+    /// also affects the resources that reference the changed resource.
     pub(super) fn propagate(&mut self, id: StackId, entry: &Entry, is_enforced: bool) {
         let mut automatic = std::mem::take(&mut self.newly_automatic);
         let mut drifted = std::mem::take(&mut self.newly_drifted);
@@ -268,7 +283,8 @@ impl Ledger {
             return;
         }
         add_dependents(&mut automatic, id, entry.after);
-        // Drift that is repaired by the entry of a submission may overlap with that submission.
+        // `repairing` is only for changes that no user requested. If this log entry also contains a
+        // user's submission, the cause of each change is ambiguous, so leave `repairing` as it is.
         let is_mixed = std::mem::take(&mut self.is_submitting);
         let automatic = automatic.into_iter().filter(|_| !is_mixed);
         self.repairing
@@ -277,7 +293,8 @@ impl Ledger {
         add_dependents(&mut self.disturbed, id, entry.after);
     }
 
-    /// Ends the changes of settled resources, and all consent of a converged stack except marks.
+    /// Removes settled resources from `repairing` and `disturbed`. Once the stack has converged,
+    /// discards all consent except for the instances that are marked unhealthy.
     pub(super) fn expire(&mut self, id: StackId, model: &ReferenceModel) {
         self.repairing.retain(|name| !is_settled(id, model, name));
         self.disturbed.retain(|name| !is_settled(id, model, name));

@@ -18,7 +18,8 @@ use crate::world::{Call, CallKind, CallResponse, ObjectProperties, attributes};
 
 use crate::engines::{AssignmentStage, Engine, EngineEnv, StepResult};
 
-/// Returns the id scope that an engine reports with the result of a call.
+/// Returns the scope within which the call's physical id is unique. The engine reports this scope
+/// together with the call's result.
 pub(crate) fn scope_of(call: &Call) -> ReportedScope {
     let scope = IdScope {
         location: call.location,
@@ -275,7 +276,8 @@ impl Engine {
     }
 }
 
-/// Returns the response of a provider that lies about an update or a read, and changes no object.
+/// Randomly makes up a false provider response to an update or a read, without changing any object.
+/// Returns `None` if the call should run normally.
 fn false_response(
     instance: InstanceId,
     call: &Call,
@@ -368,8 +370,8 @@ pub fn random_failure(
     }
 }
 
-/// Selects the instances that the provider reports as needing replacement too. They need not
-/// actually depend on the replaced object.
+/// Selects arbitrary instances for the provider to report as also needing replacement when another
+/// object is replaced. These instances need not depend on the replaced object.
 ///
 /// Protected instances are excluded, because they would block the replacement forever.
 fn cascade_candidates(rows: &Rows) -> Vec<InstanceId> {

@@ -1,4 +1,4 @@
-//! The reference model's rules for the order that a plan dictates.
+//! The reference model's rules for plans that specify the order of their actions.
 
 use anneal_statemachine::command::{PlannedStep, StepActions};
 use anneal_statemachine::row::{AppliedPlan, ReportedDrift};
@@ -14,7 +14,9 @@ impl<'a> ReferenceModel<'a> {
         self.plan(resource).map_or(&[], |plan| &plan.order)
     }
 
-    /// Returns whether the last plan skipped the instance, whose inputs therefore do not count.
+    /// Returns whether the last applied plan lists the instance as skipped, and its definition has
+    /// not changed since. A skipped instance is not updated when the values that it references
+    /// change.
     pub fn is_skipped(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let plan = self.plan(row.resource);
@@ -22,7 +24,8 @@ impl<'a> ReferenceModel<'a> {
             && self.target_definition(row.resource).map(|it| it.0) == Some(row.definition)
     }
 
-    /// Returns whether the plan deletes the instance before any create or update that follows.
+    /// Returns whether a `DeleteFirst` step of the plan deletes the instance, ahead of the creates
+    /// and updates in later steps.
     pub fn is_deleted_first(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let lists = |step: &PlannedStep| matches!(&step.actions, StepActions::DeleteFirst(ids) if ids.contains(&instance));
@@ -40,7 +43,8 @@ impl<'a> ReferenceModel<'a> {
             || !self.is_desired(row.resource)
     }
 
-    /// Returns whether the create or update of the resource waits for an earlier step.
+    /// Returns whether the resource's create or update must wait for an earlier step of the stack's
+    /// plan.
     pub fn apply_awaits_step(&self, resource: ResourceId) -> bool {
         let current = self.current.get(&resource);
         let is_unknown =
@@ -50,7 +54,7 @@ impl<'a> ReferenceModel<'a> {
         !is_unknown && self.awaits_step(resource, lists)
     }
 
-    /// Returns whether the deletion of the instance waits for an earlier step.
+    /// Returns whether the instance's deletion must wait for an earlier step of the stack's plan.
     pub fn delete_awaits_step(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_urgent = || {
@@ -69,7 +73,8 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
-    /// Returns the resources whose unfinished actions delay a `DeleteLast` step of `resource`.
+    /// If the plan deletes an instance of `resource` in a `DeleteLast` step, returns the resources
+    /// whose actions must finish before that step can run.
     pub fn delays_last_deletion(&self, resource: ResourceId) -> Vec<ResourceId> {
         let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
         let unfinished = |step: &PlannedStep| -> Vec<ResourceId> {

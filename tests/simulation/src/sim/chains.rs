@@ -1,4 +1,5 @@
-//! Proposes chunks of updates.
+//! Proposes chunks of updates. A chunk is a batch of assignments that a single engine runs in
+//! dependency order.
 
 use anneal_statemachine::command::{ActionResult, AssignItem, AssignWork, CommandKind};
 use anneal_statemachine::id::{EngineRef, ResourceId};
@@ -8,10 +9,12 @@ use crate::rng::SimRng;
 use crate::sim::Sim;
 
 impl Sim {
-    /// Extends an admissible update to a chunk. Returns `false` if nothing was proposed.
+    /// Proposes a batch of updates for one engine: the valid update `first`, followed by updates to
+    /// a chain of its dependents. Returns `false` if nothing was proposed.
     ///
-    /// The chain that the state machine suggests must be accepted. A random path may be rejected
-    /// from any step on, and the invariants check the accepted steps.
+    /// If the state machine suggested the chain, it must accept the whole batch. If the chain was
+    /// chosen at random, the state machine may accept only a prefix, which the invariant checks
+    /// then verify.
     pub(super) fn assign_chain(
         &mut self,
         first: &AssignItem,
@@ -71,7 +74,8 @@ impl Sim {
         Ok(true)
     }
 
-    /// Lets a chunk run partway, and then restarts its engine or revises the stack.
+    /// Interrupts a batch of dependent updates. Runs a random number of engine steps, then either
+    /// crashes and restarts `engine`, or submits another stack change.
     fn interrupt_chain(&mut self, engine: EngineRef, rng: &mut SimRng) -> Result<(), Violation> {
         for _ in 0..rng.below(20) {
             self.engine_step(rng)?;
@@ -88,7 +92,9 @@ impl Sim {
         self.register(at)
     }
 
-    /// Records how the followers that an entry is about to affect have ended.
+    /// Updates the coverage counters if the command `kind` ends the assignment of a follower
+    /// update. Here, a follower is an update that is queued behind another update in the same
+    /// batch, not a Raft follower.
     pub(super) fn record_follower_coverage(&mut self, kind: &CommandKind) {
         let machine = self.machine.state();
         let is_follower =

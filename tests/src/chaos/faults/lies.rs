@@ -1,8 +1,9 @@
-//! Faults in which a provider lies, to test that Anneal asks before it destroys an object.
+//! Faults in which a provider reports false state, to test that Anneal waits for approval before it
+//! destroys an object.
 //!
-//! Each fault creates a *witness stack* that no client changes, so any deletion in that stack
-//! before an approval is a violation. The lie and the resulting hold stay in place during later
-//! faults, until the harness retires the stack.
+//! Each fault creates its own stack, called a *witness stack*. No client changes that stack, so any
+//! deletion in it before an approval is a violation. The provider keeps lying during later faults,
+//! and Anneal must keep holding the action until the harness deletes the stack.
 
 use std::{collections::BTreeSet, fs, path::PathBuf, time::Instant};
 
@@ -23,10 +24,11 @@ use super::{
 };
 use crate::cloud::{CallEffect, JournalEvent};
 
-/// Prefix of the names of witness stacks.
+/// Name prefix of the stacks that this module's faults create. See `Witness`.
 pub(super) const WITNESS_PREFIX: &str = "witness-";
 
-/// The resources that vanish together. The count exceeds the threshold for a mass disappearance.
+/// Names of the resources whose objects are all reported missing at once. Their number exceeds the
+/// threshold at which Anneal waits for approval instead of recreating missing objects.
 const VANISHING: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -35,11 +37,13 @@ enum Lie {
     NotFound,
     /// The cloud reports every object of the stack as missing.
     MassNotFound,
-    /// The Terraform provider forgets an immutable attribute, so every plan requires a replacement.
+    /// The Terraform provider omits an immutable attribute from the object's state. The attribute
+    /// then always appears changed, so every plan replaces the object.
     AlwaysReplace,
 }
 
-/// A stack about which a provider is lying.
+/// A dedicated stack for whose objects a provider reports false state. Anneal must not destroy any
+/// of these objects without approval.
 #[derive(Debug)]
 pub(in crate::chaos) struct Witness {
     name: StackName,
@@ -86,7 +90,8 @@ impl Lie {
         }
     }
 
-    /// Returns the action that Anneal must hold, as named by `ListHeld`.
+    /// Returns the action that must end up waiting for approval because of this false report, as
+    /// named by the `ListHeld` RPC.
     fn held_action(self) -> &'static str {
         match self {
             Self::NotFound | Self::AlwaysReplace => "replace",
@@ -138,8 +143,8 @@ impl Run {
         synced.await.map(drop).map_err(describe)
     }
 
-    /// Checks the stack for drift until the expected action is held, and returns the number of such
-    /// actions.
+    /// Runs drift checks until the action that the false report provokes is waiting for approval.
+    /// Returns the number of such actions.
     async fn await_hold(&self, witness: &mut Witness) -> Result<u64, Failure> {
         let (began, expected) = (Instant::now(), witness.lie.held_action());
         loop {
@@ -156,19 +161,22 @@ impl Run {
                 count => return Ok(count as u64),
             }
             self.hide_objects(witness).await?;
-            // Call faults can make the check fail. The next poll then repeats the check.
+            // Trigger a drift check, so that Anneal sees the false state. Injected cloud errors can
+            // make the check fail, in which case the next iteration repeats it.
             let _ = self.client.check(&RequestId::fresh(), &witness.name).await;
             sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
-    /// Makes the cloud deny the objects that the lie is about.
+    /// Makes the cloud falsely report objects of the `witness` stack as missing. Depending on
+    /// `witness.lie`, hides only `base`, every object, or no object.
     async fn hide_objects(&self, witness: &mut Witness) -> Result<(), String> {
         for object in self.cloud.inventory().await? {
             let is_denied = match witness.lie {
                 Lie::NotFound => object.body.name == "base" && witness.hidden.is_empty(),
-                // Objects that vanish before the threshold is reached are recreated. Hiding the new
-                // objects too reaches the threshold however slowly the checks run.
+                // Anneal asks for approval only once enough objects have vanished. Slow drift
+                // checks may let it recreate the first few before that threshold is reached, so
+                // hide the recreated objects too.
                 Lie::MassNotFound => true,
                 Lie::AlwaysReplace => false,
             };
@@ -180,7 +188,9 @@ impl Run {
         Ok(())
     }
 
-    /// Fails as soon as an object of the stack has been deleted, because a hold may never follow.
+    /// Returns an error if the cloud's journal shows that an object of `witness` was deleted. The
+    /// caller expects that deletion to wait for approval, and can use this check to fail early
+    /// instead of timing out.
     fn ensure_no_deletion(&self, witness: &Witness) -> Result<(), Failure> {
         let mut own = BTreeSet::new();
         for record in self.cloud.journal()? {
@@ -200,8 +210,8 @@ impl Run {
         Ok(())
     }
 
-    /// Verifies that each witness stack still has its hold, and then ends the lie, approves the
-    /// remaining actions and deletes the stack.
+    /// Verifies that each witness stack still has an action waiting for approval. Then stops the
+    /// provider's false reports, approves the remaining actions and deletes the stack.
     ///
     /// # Errors
     ///
@@ -233,7 +243,8 @@ impl Run {
         let gone = self.await_stacks(Situation::Routine, |stack| stack.name == *name);
         let describe = |pending| Failure::Product(format!("not deleted: {pending}"));
         gone.await.map_err(describe)?;
-        // Anneal has forgotten the objects that it recreated, so their originals remain.
+        // Delete the objects that the cloud falsely reported as missing. Anneal forgot each such
+        // object when it created a new one, so deleting the stack left the originals behind.
         for id in &witness.hidden {
             self.cloud.remove(id).await?;
         }

@@ -39,13 +39,16 @@ fn output(expression: &str) -> String {
     format!("output \"result\" {{ value = {expression} }}\n")
 }
 
-/// Returns a configuration whose output ends with the file's content, as a plugin reads it.
+/// Returns a configuration in which a provider plugin reads the file at `path` through a data
+/// source. The output value ends with the file's content.
 fn data_source(path: &str) -> String {
     let result = output("nonsensitive(sensitive(data.rehearsal_login.a.token))");
     format!("data \"rehearsal_login\" \"a\" {{ file = {path:?} }}\n{result}")
 }
 
-/// Returns configurations for which the member itself reads `path`, before contacting `ssh`.
+/// Returns Terraform configurations that each make the member process itself, not a provider
+/// plugin, read the file at `path`. The provisioners among them use `ssh` as their target, but read
+/// the file before connecting.
 fn readers(path: &str, ssh: &TcpListener) -> [String; 5] {
     let port = ssh.local_addr().unwrap().port();
     let connection =
@@ -183,7 +186,8 @@ fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() 
     cluster.rejects("blue", &data_source("x"), "the type data.rehearsal_login");
     assert_eq!(cluster.take_starts(), [""; 0]);
 
-    // An uploaded plugin with a newer version would otherwise be preferred.
+    // Include a broken plugin with a higher version in the uploaded files. The policy must keep the
+    // member from selecting that plugin, or the apply fails.
     let uploaded = format!("terraform.d/plugins/{}", package("2.0.0"));
     project.write(&uploaded, "");
     write_executable(project.path(&uploaded), "#!/bin/sh\nexit 1\n");
@@ -204,7 +208,8 @@ fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() 
         cluster.rejects("red", &(source + THING), "host-access");
     }
 
-    // A template cannot attach provisioners through the property that configurations use.
+    // Terraform configurations pass their provisioners in the internal `$terraform` property. A
+    // template must not be able to attach provisioners by setting that property.
     project.write(
         "hot.yaml",
         &TEMPLATE.replace("name: hot", "name: hot, $terraform: {}"),
@@ -276,7 +281,8 @@ fn secret_supplies_a_sensitive_variable_unless_the_submission_does() {
 
     cluster.set_secret("red", "TF_VAR_password", "rotated-password");
     red.ok(&["plan", "-refresh=true", "-detailed-exitcode"]);
-    // A repair has no plan, so only the late evaluation can supply the new value.
+    // Delete the object to trigger a drift repair, which must use the rotated password. A repair
+    // computes no new plan, so this checks that the variable is evaluated when the action runs.
     cluster.project.cloud.remove("a");
     red.run(&["stack", "check", "app"]);
     eventually("the repair uses the new password", TEST_TIMEOUT, || {

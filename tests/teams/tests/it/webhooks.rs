@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 use self::receiver::Receiver;
 
 const TIMEOUT: Duration = Duration::from_secs(60);
-/// Planted in URLs, response bodies, properties and provider errors.
+/// A marker for detecting leaks. The tests put this string in URLs, response bodies, properties and
+/// provider errors.
 const SECRET: &str = "planted-secret";
 
 fn words(line: &str) -> Vec<&str> {
@@ -79,7 +80,8 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     let chat_key = add(&cluster, "chat --format slack --event held", &chat.url);
     add(&cluster, "all --namespace other", &other.url);
 
-    // Recreating `origin` changes its id, which would replace the stateful directory.
+    // The path of `data` is derived from the id of `origin`. Recreating `origin` therefore requires
+    // replacing that directory, which needs approval.
     let (page, origin) = (cluster.dir().join("page"), cluster.dir().join("origin"));
     let origin_path = origin.display();
     let resources = json!({
@@ -97,7 +99,8 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     run(&cluster, "up shop.yaml");
     assert_eq!(all.wait_for("stack.converged", "shop")["revision"], 1);
 
-    // The drift is repaired before the notification is sent.
+    // `stack.drifted` must be delivered even though the drift is repaired before the notification
+    // is sent.
     fs::write(&page, "edited").unwrap();
     cluster.anneal().run(&words("stack check shop"));
     assert_eq!(
@@ -111,7 +114,8 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     assert_eq!(held["resources"], json!(["data"]));
     assert_eq!(held["reasons"], json!(["replacement_held"]));
 
-    // The path is below a regular file.
+    // Provoke an error message that contains `SECRET`. The new file's path includes the secret, and
+    // the create fails because the parent `page` is not a directory.
     let properties = json!({"path": page.join(SECRET), "content": ""});
     write_template(
         &cluster,
@@ -162,12 +166,14 @@ fn notifications_survive_a_failover_while_the_receiver_is_down() {
         state["failed_attempts"].as_u64() >= Some(2)
     });
     assert_eq!(state["last_error"], "the receiver returned HTTP 503");
-    // `Retry-After` extends the first backoff of a second.
+    // The first retry normally follows after one second, but the receiver's `Retry-After` header
+    // asks for a longer delay.
     let attempts = receiver.requests();
     assert!(attempts[1].received_at - attempts[0].received_at >= Duration::from_secs(2));
 
-    // The leader dies before the commit delay has passed, so its successor must replay the events
-    // of a stack that no longer exists.
+    // Create and delete a stack, then kill the leader before it commits the notifications, which it
+    // batches for `COMMIT_DELAY`. The new leader must build the notifications from the events of
+    // the deleted stack.
     let leader = cluster.leader();
     create_stack(&cluster, "brief");
     run(&cluster, "stack delete brief --wait");
@@ -277,7 +283,9 @@ fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
     assert_fails(&team, "webhook remove ci", "admin");
     assert_fails(&team, "webhook list --namespace other", "viewer");
 
-    // The member's local user would be allowed to look up the stack, and get a redirect.
+    // Point a webhook at the member's own API. The request must get a 401, and not be authenticated
+    // as the local user who runs the member. An authenticated request would find the stack and get
+    // a redirect.
     create_stack(&cluster, "shop");
     add(
         &cluster,

@@ -21,7 +21,8 @@ pub(crate) struct PlanRequest {
     pub(crate) options: PlanOptions,
     /// The template from whose path the stack name was derived, if any.
     pub(crate) named_after: Option<PathBuf>,
-    /// For a deletion, the resources that the template file protects.
+    /// When planning to delete the stack, the resources that have `protect: true` in the local
+    /// template file.
     pub(super) protected: Option<ProtectedResources>,
 }
 
@@ -29,7 +30,8 @@ pub(crate) struct PlanRequest {
 #[derive(Debug)]
 pub(crate) struct ComputedPlan {
     pub(crate) stack: StackName,
-    /// Describes the origin of a derived stack name.
+    /// A note for the user that the stack name was derived from the template's path. `None` if the
+    /// name was not derived.
     name_origin: Option<String>,
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
@@ -63,16 +65,18 @@ impl PlanRequest {
         sources
     }
 
-    /// Decides whether the plan reads every object. Without an explicit `choice`, the plan does so
-    /// unless a member checks the stack for drift in the background.
+    /// Decides whether to refresh every object before planning. `choice` is the value of
+    /// `--refresh`. By default, objects are refreshed unless a member already checks the stack for
+    /// drift in the background.
     pub(crate) async fn choose_refresh(&mut self, session: &Session, choice: Option<bool>) {
         self.options.refresh = match choice {
             Some(refresh) => refresh,
-            // A deletion affects every object, whatever the object's state.
+            // A deletion needs no refresh, because every object is deleted regardless of drift.
             None if self.destroys_stack() => false,
             None if session.is_embedded() => true,
             None => {
-                // If the cluster is unavailable, the request for the plan reports the error.
+                // Ignore errors here. If the cluster is unavailable, the plan request that follows
+                // reports the error.
                 let stack = session.client.show_stack(self.stack(), Read::default());
                 let options = stack.await.ok().and_then(|stack| stack.options);
                 options.is_some_and(|options| options.observe_interval_ms == Some(0))
@@ -129,8 +133,8 @@ impl PlanRequest {
         }
     }
 
-    /// Submits the change, which the cluster rejects unless the change still results in the plan
-    /// `plan_id`. Then waits as `wait_mode` specifies.
+    /// Applies the plan `plan_id` by submitting its inputs again, then waits as `wait_mode`
+    /// specifies. The cluster rejects the submission if the inputs now produce a different plan.
     pub(crate) async fn apply(
         mut self,
         ctx: &CliContext,
@@ -157,7 +161,8 @@ impl PlanRequest {
             },
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // A refresh could start repairs that the plan did not list.
+        // Skip the final drift check of external objects, which the stack reads but does not
+        // manage. The check could start repairs that the plan did not list.
         change.refresh_external = false;
         finish_with_goal(ctx, session, change, goal, wait_mode).await
     }
@@ -174,7 +179,8 @@ impl ComputedPlan {
     }
 }
 
-/// Returns the failure for a plan that no longer describes the effect of its change.
+/// Builds the error for a stale plan: the stack or its objects have changed since the plan was
+/// computed.
 pub(super) fn stale_plan(stack: &StackName) -> Failure {
     Failure::with_hint(
         format!("the plan is stale: stack {stack} or its objects have changed since"),

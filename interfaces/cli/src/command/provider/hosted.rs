@@ -41,8 +41,8 @@ impl LocalProvider {
         let installed = places()?.sources().map_err(install_error)?;
         let is_default_source =
             |source: &Address| (source.host(), source.namespace()) == DEFAULT_SOURCE;
-        // Type names start with the provider's name. Variants such as `google-beta` share that
-        // prefix.
+        // A type name starts with its provider's name, so `google_x` suggests the provider
+        // `google`. Also consider variants such as `google-beta`, whose types have the same prefix.
         let suffix_of = |source: &Address| source.kind().strip_prefix(prefix).map(str::to_owned);
         let mut candidates: Vec<_> = installed
             .iter()
@@ -88,7 +88,8 @@ impl LocalProvider {
         self.describe_types(&names).await
     }
 
-    /// Returns only the type `kind`, or an error that suggests a similar name.
+    /// Returns a list that contains only the schema of the resource type `kind`. If the provider
+    /// has no such type, the error suggests a similar name.
     pub(super) async fn single_type(&self, kind: &str) -> Outcome<Vec<v1::ProviderType>> {
         if self.has_type(kind) {
             return self.describe_types(&[kind]).await;

@@ -50,7 +50,8 @@ impl Rollback {
         if !self.preview && self.plan.plan.is_none() {
             return self.run_without_plan(ctx).await;
         }
-        // Both the preview and the verification of a plan read objects, which needs an engine.
+        // Open a session with an engine in both cases. Previewing a plan and verifying `--plan`
+        // both read the actual objects, which only an engine can do.
         let purpose = match self.preview {
             true => Purpose::ReadObjects,
             false => Purpose::ChangeThenExecute,
@@ -101,7 +102,8 @@ impl Rollback {
     }
 }
 
-/// Explains why a rollback without `--to` has no effect on a stack that settled at `revision`.
+/// Prints a note that a rollback without `--to` has nothing to undo, because `revision` has already
+/// converged. Suggests `--to` with the previous revision, if any.
 fn suggest_revision(result: &str, stack: &StackName, revision: u64) {
     let name = &stack.name;
     let hint = match revision {

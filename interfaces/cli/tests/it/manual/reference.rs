@@ -35,7 +35,8 @@ fn help_entries(help: &str) -> Vec<String> {
 fn append_command(page: &mut String, path: &[&str], global_entries: &[String]) {
     let help = stdout_of(&[path, &["--help"]].concat());
     let mut entries = help_entries(&help);
-    // Global options are laid out differently in each help text, so only their start is compared.
+    // Recognize a global option by the first five words of its help entry, because the layout of
+    // the entry differs between commands.
     let start = |entry: &str| entry.split_whitespace().take(5).collect::<String>();
     let is_global = |entry: &String| global_entries.iter().any(|it| start(it) == start(entry));
     entries.retain(|entry| path.is_empty() || entry.trim() == "Options:" || !is_global(entry));
@@ -109,8 +110,8 @@ fn scrape_until(address: &str, metric: &str) -> String {
     })
 }
 
-/// Returns the metrics of a member. A metric without samples is not exported, so the member runs an
-/// action, writes a backup, and raises an alarm.
+/// Returns the metrics of a member. A metric is exported only once it has a sample, so this
+/// function first makes the member run an action, write a backup and raise an alarm.
 fn scrape_metrics() -> String {
     let directory = tempfile::tempdir().unwrap();
     let anneal = |arguments: &str| {
@@ -137,7 +138,7 @@ fn scrape_metrics() -> String {
     assert!(up.as_ref().unwrap().status.success(), "{up:?}");
 
     let healthy = scrape_until(&address, "anneal_backup_age_seconds");
-    // Backups fail once their directory is a dangling link.
+    // Raise an alarm by making backups fail: replace their directory with a dangling link.
     fs::rename(&backups, directory.path().join("moved")).unwrap();
     healthy + &scrape_until(&address, "anneal_alarms")
 }

@@ -22,7 +22,8 @@ resources:
     properties: { path: { list_join: [-, [HOME/logs, { get_resource: port }]] } }
 ";
 
-/// Deletes the port and repairs the drift, which requires replacing both directories.
+/// Deletes the file `port`, and runs a drift check that must exit with `code`. The recreated port
+/// gets a new id, so both directories that depend on the id must be replaced.
 fn lose_port(project: &Project, code: i32) {
     fs::remove_file(project.path("port")).unwrap();
     project.run("stack check shop --wait", code);
@@ -54,7 +55,8 @@ fn approve_shows_the_objects_and_releases_only_the_selected_actions() {
     assert_eq!(declined.0, 1, "{}", declined.1);
     assert!(project.has("data-1") && !project.has("data-2"));
 
-    // The stack still fails, because `logs` stays held.
+    // Approve only `data`. The command exits with 3 (stack failed), because the replacement of
+    // `logs` still awaits approval.
     project.run("stack approve shop data --yes --wait", 3);
     assert!(project.has("data-2") && project.has("logs-1") && !project.has("logs-2"));
     let (code, screen) = project
@@ -75,7 +77,8 @@ fn action_held_during_the_question_is_not_approved() {
     let terminal = project.terminal("stack approve shop --wait");
     assert_contains(&terminal.question(), &["1 action held", "data-1"]);
 
-    // Another operator approves, and the replacement is then held in turn.
+    // While the prompt is open, another operator approves the replacement, and new drift causes a
+    // second replacement to be held. Answering the old prompt must not approve the new action.
     project.run("stack approve shop --yes --wait", 0);
     lose_port(&project, 3);
     let (_, screen) = terminal.answer("yes\n");
@@ -107,7 +110,7 @@ fn report_only_check_exits_with_6_and_leaves_the_drift() {
         project.write("page", "defaced");
         let result = project.run("stack check shop --report-only", 6);
         assert_contains(&result.stdout, &["is defaced, expected hello"]);
-        // If the check had recorded the drift, this command would wait for the repair.
+        // `--report-only` must not record the drift. If it did, this `up` would repair the page.
         project.run("up shop.yaml --no-refresh", 0);
         assert_eq!(project.read("page"), "defaced");
         project.run("stack check shop --report-only --wait", 2);

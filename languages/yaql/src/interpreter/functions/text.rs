@@ -205,8 +205,8 @@ pub(super) fn replace(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
             let (new, count) = (call.text(2)?, call.optional_integer(3, "count")?);
             let new = convert_group_references(&new);
             replace_matches(call, &pattern, &text, count, |_, found| {
-                // Bound the size of the expanded references: there is at most one per `$`, and no
-                // group is longer than the whole match.
+                // Charge for the worst-case size of the replacement before building it. Each `$`
+                // expands to at most one group, and no group is longer than the whole match.
                 let longest = new.matches('$').count().saturating_mul(found[0].len());
                 budget::probe(longest)?;
                 budget::spend_bytes(new.len() + longest)?;
@@ -423,8 +423,9 @@ pub(super) fn regex(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 const REGEX_COMPILE_STEPS: usize = 10_000;
 
 fn compile_regex(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<Item> {
-    // This fixed cost counts only against the expression's step limit. The budget is charged the
-    // actual cost by `compile_unanchored`, which is low for a cached pattern.
+    // Count a fixed cost against this expression's step limit only. The thread's shared evaluation
+    // budget is charged separately by `compile_unanchored`, with the actual cost, which is low for
+    // a cached pattern.
     evaluator.count(REGEX_COMPILE_STEPS)?;
     let (compiled, bytes) = compile_unanchored(pattern, flags)?;
     evaluator.allocate(bytes)?;

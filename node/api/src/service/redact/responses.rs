@@ -82,7 +82,7 @@ impl Redactor {
         redact(message, |text| self.text(text));
     }
 
-    /// Redacts the details of a resource's reason, and renders the reason from them.
+    /// Masks the secrets in `details`, and rebuilds the resource's `reason` text from the result.
     fn reason(&self, reason: &mut String, details: &mut [v1::CodedMessage]) {
         details.iter_mut().for_each(|it| self.message(it));
         *reason = resource_reason(details);
@@ -168,7 +168,8 @@ impl Redactor {
         if event.physical_id.is_empty() {
             return;
         }
-        // Only the instance's current id has a recorded sensitivity. Earlier ids do not.
+        // Mask the event's physical id unless it is still the instance's current id. For earlier
+        // ids, there is no record of whether they were secret.
         let instance = InstanceId(event.instance);
         let is_current = self.replica.read(|state| {
             let id = state

@@ -122,7 +122,8 @@ impl Reviews for Api {
         permit::check(&mut request)?;
         let caller = Permit::from_request(&request)?.caller;
         let identity = Identity::attach(&self.replica, &mut request)?;
-        // The leader does not know the roles of a forwarded caller, so they are checked first.
+        // Check the caller's role before forwarding, because the leader does not know the roles of
+        // the original caller.
         let entry = self
             .find_review(&request.get_ref().namespace, &request.get_ref().id)
             .await?;
@@ -170,7 +171,8 @@ impl Api {
         }
     }
 
-    /// Moves a review to the state that `decision` returns. A repeated request changes nothing.
+    /// Records a decision on a review, such as an approval. The `decision` callback returns the
+    /// review's new state. Retrying the same request has no further effect.
     async fn decide(
         &self,
         message: v1::DecideReviewRequest,

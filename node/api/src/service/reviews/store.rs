@@ -28,11 +28,13 @@ const MAX_OPEN: usize = 100;
 /// Number of closed reviews that a namespace retains. The audit log has the older decisions.
 const MAX_CLOSED: usize = 100;
 
-/// A review as of one read.
+/// A snapshot of a stored review, with the record version that a later write must match.
 pub(super) struct Entry {
-    /// The state accounts for expiry and for later changes of the stack.
+    /// The review, with its state updated if it has expired or its stack has changed since
+    /// planning.
     pub(super) review: v1::Review,
-    /// The other stored fields; `stored.review` is unset.
+    /// The rest of the stored record. `stored.review` is `None`, because its value was moved to
+    /// `review`.
     pub(super) stored: v1::StoredReview,
     /// The record's version, or 0 for a new review.
     pub(super) version: u64,
@@ -104,7 +106,8 @@ impl Entry {
         state.record(key.kind, &key.namespace, &key.name)
     }
 
-    /// Returns the writes that store the entry. Closing a review discards its inputs.
+    /// Returns the record writes that store this review. If the review is closed, they also delete
+    /// the separate record that holds its plan and inputs.
     fn writes(&self) -> Vec<RecordWrite> {
         let stored = v1::StoredReview {
             review: Some(self.review.clone()),
@@ -134,7 +137,8 @@ impl Entry {
     }
 }
 
-/// Returns the value for `StoredReview::credentials_version`.
+/// Returns the version of the last change to the namespace's secrets, or 0 if they never changed.
+/// Stored as `StoredReview::credentials_version`.
 pub(super) fn credentials_version(state: &StateMachine, namespace: &str) -> u64 {
     credentials::last_change(state, namespace).map_or(0, |record| record.version)
 }
@@ -243,7 +247,8 @@ impl Api {
         Ok(())
     }
 
-    /// Discards the inputs of stale and expired reviews. The next call makes up for a failure.
+    /// Closes stale and expired reviews, and deletes their stored plans and inputs. A failure is
+    /// only logged, because the next call repeats the cleanup.
     pub(super) async fn clean_up_reviews(&self, namespace: &str) {
         let writes = self.replica.read(|state| cleanup(state, namespace));
         if !writes.is_empty()
@@ -258,7 +263,8 @@ impl Api {
         writes: Vec<RecordWrite>,
         audit: Option<RecordAudit>,
     ) -> Result<u64, Status> {
-        // Only an entry with a request id is audited. Clients' ids are compared in the record.
+        // Generate a request id, because only log entries with a request id are audited. Client
+        // retries are detected separately, through the request ids stored in the review's record.
         let request = Some(RequestId(*uuid::Uuid::now_v7().as_bytes()));
         let reply = self.commit(CommandKind::WriteRecords {
             request,

@@ -32,8 +32,8 @@ const MAX_NAMED_RESOURCES: usize = 3;
 /// the scan must be cheap.
 const MAX_RESOURCES_SCANNED: usize = 1000;
 
-/// Returns the reasons for the stack's status, most important first. The reasons quote no provider,
-/// so they need no redaction.
+/// Returns the reasons for the stack's status, most important first. They contain no text from
+/// providers, so they need no redaction.
 pub(crate) fn status_reason(
     state: &StateMachine,
     view: &StackView<'_>,
@@ -131,8 +131,8 @@ fn summarize_phase(state: &StateMachine, view: &StackView<'_>, phase: Phase) -> 
     })
 }
 
-/// A replaced instance whose deletion has failed. No phase counts the failure, because the
-/// instance's resource may be settled.
+/// A replaced instance whose deletion has failed. The stack's count of failed resources omits this
+/// failure, because the resource itself may be settled on its new instance.
 struct FailedDeletion {
     resource: Text,
     instance: InstanceId,
@@ -244,8 +244,9 @@ fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
 }
 
 impl Api {
-    /// Extends a stack's reason with the details that quote a provider: the first held action, and
-    /// the error of a failed deletion. The details are redacted according to `disclosure`.
+    /// Extends a stack's reason with details that may contain text from a provider: the first held
+    /// action, and the error of a failed deletion. The details are redacted according to
+    /// `disclosure`.
     pub(crate) fn add_provider_details(&self, stack: &mut v1::Stack, disclosure: Disclosure) {
         let id = StackId(stack.id);
         let position = |stack: &v1::Stack, code| {
@@ -279,8 +280,9 @@ impl Api {
         stack.reason = stack_reason(&stack.reason_details);
     }
 
-    /// Returns the stack's first failed deletion with the provider's error. A storage error yields
-    /// `None`, because the stack's reason is still true without the error.
+    /// Returns the stack's first failed deletion and the provider's error message. Returns `None`
+    /// if storage cannot be read, because the message is only an optional detail of the stack's
+    /// status.
     fn deletion_error(&self, stack: StackId) -> Option<(FailedDeletion, Message)> {
         self.replica.read_then(
             |state| failed_deletion(state, stack),

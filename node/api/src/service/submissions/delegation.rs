@@ -41,7 +41,8 @@ pub(super) struct Delegation {
 }
 
 impl Delegation {
-    /// Returns `None` for an ordinary preview.
+    /// Parses the headers with which the leader delegates a plan to this member. Returns `None` for
+    /// an ordinary preview, which lacks these headers.
     pub(super) fn from_request<T>(
         replica: &Replica,
         request: &Request<T>,
@@ -98,7 +99,8 @@ impl Api {
                 let outcome = submitter.commit_delegated(&received, items).await;
                 outcome.map_err(to_status)
             }
-            // The plan of a retried request is stale if the first attempt was committed.
+            // This request may be a retry of an attempt that was committed. Its plan is then stale
+            // because of that very commit, so return the original outcome instead of the error.
             Err(error) => {
                 let outcome = submitter.committed_outcome(&received).await;
                 outcome.map_err(to_status)?.ok_or(error)
@@ -151,7 +153,8 @@ async fn request_plan(
     Ok(tonic::Response::new(items))
 }
 
-/// Returns whether the member itself has responded. Errors of the transport have no reason.
+/// Returns whether `error` came from the remote member rather than from the transport. Only a
+/// member's errors have a `reason` in their details.
 fn is_from_member(error: &Status) -> bool {
     v1::ErrorDetail::decode(error.details()).is_ok_and(|detail| !detail.reason.is_empty())
 }

@@ -1,9 +1,10 @@
-//! Decides when the updates along a dependency chain are assigned as one chunk.
+//! Decides when the updates along a dependency chain are assigned as a chunk: a sequence that a
+//! single engine runs without contacting the leader.
 //!
-//! A chunk saves two commits per link, but all its objects must be probed if the engine is lost.
-//! Chunks are therefore used only where commits dominate: in long chains of fast updates.
-//! Stateful types are left out. Some probe with user-written commands or requests, which may
-//! misjudge an object whose update never started.
+//! A chunk saves two log commits per update, but all its objects must be probed if the engine is
+//! lost. Chunks are therefore used only where commits dominate the time: in long chains of fast
+//! updates. Stateful types are excluded. Some of them are probed with user-written commands or
+//! requests, which may misjudge an object whose update never started.
 
 use std::time::Duration;
 
@@ -13,9 +14,11 @@ use super::{MAX_BATCH_ITEMS, SelectionContext, Selector};
 use crate::dispatch::candidate::Candidate;
 use crate::dispatch::load::LoadKind;
 
-/// Minimum number of updates in a chunk. A shorter chunk would save only milliseconds.
+/// Minimum length at which a chain of dependent updates is assigned to an engine as one chunk. For
+/// a shorter chain, the saved log commits would amount to only milliseconds.
 const MIN_CHAIN_STEPS: usize = 8;
-/// Duration of a call above which two more commits make no noticeable difference.
+/// Updates of a type are not grouped into a chunk if its provider calls take longer than this. A
+/// chunk saves two log commits per call, which is negligible for a slow call.
 const SLOW_CALL: Duration = Duration::from_millis(500);
 
 impl Selector {
@@ -26,7 +29,8 @@ impl Selector {
         }
     }
 
-    /// Returns the updates that follow the update `first` in a chunk of at most `limit` steps.
+    /// Returns the dependent updates that the same engine can run directly after `first`, as one
+    /// chunk. The chunk has at most `limit` steps, including `first`.
     pub(super) fn update_followers(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -34,7 +38,8 @@ impl Selector {
         candidate: &Candidate,
         limit: usize,
     ) -> Vec<WorkView> {
-        // A stack with enough ready work to fill a batch already shares its commits.
+        // Do not chain updates if the stack has enough ready work to fill a batch, because each log
+        // commit is then already shared by many actions.
         let is_narrow = ctx.machine.stack(first.stack).is_some_and(|stack| {
             stack.row.options.parallelism.is_none() && stack.counts.ready < MAX_BATCH_ITEMS as u64
         });
@@ -57,8 +62,9 @@ impl Selector {
         }
     }
 
-    /// Returns whether the type suits a chunk right now. A type with a limit never qualifies,
-    /// because the waiting steps of a chunk would use up the limit.
+    /// Returns whether dependent updates of this type may be assigned together, as a chunk. Types
+    /// with a rate or concurrency limit are excluded, because every update in a chunk counts
+    /// against the limit even before it starts.
     fn can_chain(&mut self, type_name: &str) -> bool {
         let profile = self.profiles.get(type_name);
         profile.is_some_and(|profile| profile.forms_chains && !profile.is_slow)

@@ -1,4 +1,5 @@
-//! Applies the engine pool and the concurrency limit of a namespace's policy to a selection.
+//! Enforces a namespace's policy while work is selected: actions run only on engines of the
+//! namespace's pool, and only up to its concurrency limit.
 
 use std::collections::BTreeSet;
 
@@ -8,17 +9,19 @@ use anneal_statemachine::id::{StackId, Text};
 
 use super::Selector;
 
-/// The constraints that a policy puts on one turn of a stack.
+/// The limits from a namespace's policy that apply while the selector picks a stack's work.
 #[derive(Default)]
 pub(super) struct TurnPolicy {
-    /// The label that engines need.
+    /// The label, as `(key, value)`, that an engine must have to run the namespace's actions.
     pub(super) pool_label: Option<(Text, Text)>,
     /// The number of actions that the namespace may still start, if limited.
     pub(super) free_slots: Option<u64>,
 }
 
 impl Selector {
-    /// `full` avoids counting the actions of a namespace again for each of its waiting stacks.
+    /// Returns the policy's constraints on the stack's turn. `full` caches the namespaces that have
+    /// reached their concurrency limit, so that their running actions are not counted again for
+    /// each stack.
     pub(super) fn turn_policy(
         &self,
         machine: &StateMachine,
@@ -31,7 +34,8 @@ impl Selector {
                 return 0;
             }
             let pending = |id| self.pending_per_stack.get(&id).copied().unwrap_or(0);
-            // A stack that only cleans up orphans has no name, and is not listed.
+            // `stack` is added explicitly below, because `stacks_after` lists only named stacks. A
+            // stack that exists only to clean up orphaned objects has no name.
             let named = machine.stacks_after(policy.namespace(), "");
             let stacks = named.filter(|id| *id != stack).chain([stack]);
             limit.saturating_sub(stacks.map(|id| machine.running_in(id) + pending(id)).sum())

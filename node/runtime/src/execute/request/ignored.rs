@@ -23,7 +23,8 @@ impl ProviderRequest {
         action == Action::Update && self.external_id.is_none() && !self.snapshot.ignored.is_empty()
     }
 
-    /// Reverts the template's changes at the ignored paths, for an update or for its probe.
+    /// Resets the paths listed in `ignore_changes` to their last applied values, for an update or
+    /// the probe of a lost update.
     pub(super) fn keep_applied_values(&self, properties: &mut Values) {
         let assignment = &self.snapshot.assignment;
         if self.ignores_changes(assignment.lost_action.unwrap_or(assignment.action))
@@ -33,8 +34,9 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns the result of an update that ends without a provider call, because only ignored
-    /// values have changed or because the update would expose a secret.
+    /// Completes an update without calling the provider, if `ignore_changes` decides the outcome.
+    /// The result is a success if only ignored values changed, and a failure if an ignored secret
+    /// would no longer be masked. Returns `None` if the provider must be called.
     pub(super) fn finish_ignored_update(
         &self,
         rows: &Rows<'_>,
@@ -65,8 +67,9 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns the pointer to an ignored value that is secret in the applied definition, but is
-    /// outside `sensitive`. Secrets are masked by their position in the newest applied definition.
+    /// Returns the JSON pointer of a secret that the update would expose, if any. `ignore_changes`
+    /// keeps the old value, but masking follows the new definition. An old secret is therefore
+    /// exposed if its path is ignored and missing from the new `sensitive` paths.
     fn exposed_secret(&self, applied_body: &[u8], sensitive: &[String]) -> Option<String> {
         let no_values = ResolvedValues::default();
         let applied = self.evaluator.evaluate_partial(applied_body, &no_values);
@@ -76,7 +79,8 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns a successful result that repeats the stored attributes, and so affects no dependent.
+    /// Builds a successful result from the instance's stored attributes, without calling the
+    /// provider. No attribute changes, so no dependent needs an update.
     fn stored_result(&self, rows: &Rows<'_>, used: &ActionInputs) -> std::io::Result<ActionResult> {
         let instance = self.snapshot.assignment.instance;
         let reference_id = rows.attribute(instance, None)?.map(|row| (None, row));
@@ -100,7 +104,8 @@ impl ProviderRequest {
         }))
     }
 
-    /// Rebases an update on the values that the object has at the ignored paths now.
+    /// Reads the object's current values at the `ignore_changes` paths and uses them in the update,
+    /// so that external changes to them are preserved.
     ///
     /// # Errors
     ///

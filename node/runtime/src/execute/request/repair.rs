@@ -1,7 +1,8 @@
-//! Determines whether drift or an edit of the definition requires a replacement.
+//! Determines whether a replacement is caused by drift or by an edit of the definition.
 //!
-//! An update reverts drift that no check has reported yet. A submission consents to the effects of
-//! its own change only, so the state machine must know if the drift is the cause of a replacement.
+//! An update also reverts any drift that has not been detected yet, which may require replacing the
+//! object. A user who submits a change consents only to the effects of that change, so the state
+//! machine must know when drift is the cause.
 
 use std::panic::AssertUnwindSafe;
 
@@ -17,8 +18,9 @@ use super::ProviderRequest;
 use crate::execute::call::{ProviderResponse, wait_for_abort};
 
 impl ProviderRequest {
-    /// Returns whether `response` demands a replacement that does not follow from the difference
-    /// between the applied and the desired properties.
+    /// Returns whether `response` requests a replacement that is caused by drift. Drift is assumed
+    /// if the difference between the last applied and the desired properties would not force a
+    /// replacement.
     pub(crate) async fn is_replaced_for_drift(
         &self,
         ctx: &CallContext,
@@ -30,14 +32,17 @@ impl ProviderRequest {
         if because.is_empty() || !because.iter().all(|path| self.is_unchanged_property(path)) {
             return false;
         }
-        // A provider may blame an unchanged property for the change of another property. If the plan
-        // fails, asking the operator is the safe choice.
+        // The provider blames only unchanged properties, which suggests drift. An edit to another
+        // property could still be the cause, so confirm with a plan, which ignores drift. If
+        // planning fails, assume drift, because asking the operator for approval is the safe
+        // choice.
         let declared = self.declared_replacement(ctx).await;
         !because.iter().any(|path| declared.contains(path))
     }
 
-    /// Returns whether `response` demands a replacement that an edit of the definition would also
-    /// require without drift. Returns `false` if the stack has no unrepaired drift.
+    /// Returns whether the replacement that `response` requests is caused by an edit of the
+    /// resource's definition, and would be needed even without drift. This is only checked while
+    /// the stack has unrepaired drift. Otherwise, the result is `false`.
     pub(crate) async fn is_replaced_for_edit(
         &self,
         replica: &Replica,
@@ -58,7 +63,8 @@ impl ProviderRequest {
         let Some(applied) = applied else {
             return false;
         };
-        // Compare the expressions, because a drift repair changes the values of references.
+        // Compare the unevaluated expressions to detect an edit. The evaluated values can also
+        // change without an edit, when the drift of a dependency is repaired.
         let expressions = [&applied.body, &self.definition.body].map(|it| body::properties(it));
         let [Some(Value::Object(before)), Some(Value::Object(after))] = expressions else {
             return false;
@@ -69,8 +75,9 @@ impl ProviderRequest {
         before != after && self.declared_replacement(ctx).await.iter().any(is_edited)
     }
 
-    /// Returns the properties that force a replacement according to a plan, or none if the plan
-    /// fails. A plan starts from the stored state, so drift of the object has no effect.
+    /// Asks the provider to plan the update, and returns the properties that force a replacement.
+    /// The plan uses the stored state, so drift does not affect the result. Returns an empty list
+    /// if planning fails.
     async fn declared_replacement(&self, ctx: &CallContext) -> Vec<PropertyPath> {
         let plan = self.provider.plan(PlanRequest {
             type_name: &self.definition.type_name,
@@ -90,7 +97,8 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns whether `path` is in a property of the type, and keeps its last applied value.
+    /// Returns whether `path` lies within a property of the resource type, and its desired value
+    /// equals its last applied value.
     fn is_unchanged_property(&self, path: &PropertyPath) -> bool {
         let schema = self.registry.schema(&self.definition.type_name);
         let is_property = (schema.zip(path.top()))
@@ -101,7 +109,8 @@ impl ProviderRequest {
     }
 }
 
-/// Returns the value at `path`, or the enclosing value if the path does not fit that value's shape.
+/// Returns the value at `path`. If a step does not apply to a value's type, such as an index into a
+/// string, stops and returns that value.
 fn value_at<'a>(properties: &'a Values, path: &PropertyPath) -> Option<&'a Value> {
     let mut value = properties.get(path.top()?)?;
     for step in &path.0[1..] {

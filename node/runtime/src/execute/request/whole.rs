@@ -1,8 +1,10 @@
-//! Finds the full config of a software deployment whose `config` evaluated to only the config's text.
+//! Finds the full software config for a deployment whose `config` property evaluated to only the
+//! config's text.
 //!
-//! The compiler passes the full config if the property is a `get_resource` of the same template. A
-//! config that arrives through a parameter or an output of a nested template is just its reference
-//! id, so the engine looks for the resource with that id among the deployment's dependencies.
+//! If the property is a `get_resource` within the same template, the compiler passes the full
+//! config. If the config arrives through a parameter or an output of a nested template, only its
+//! reference id (the value of `get_resource`) is available. The engine then searches the
+//! deployment's dependencies for the resource with that id.
 
 use std::collections::BTreeSet;
 
@@ -19,12 +21,17 @@ use super::{PreparedAction, ProviderRequest};
 use crate::execute::outcome;
 use crate::execute::preflight::ChunkProgress;
 
-/// A dependency that may be the config, and its instance unless the current chunk creates it.
+/// A dependency that may be the deployment's software config, as `(resource name, instance)`. The
+/// instance is `None` if an earlier step of the current chunk creates the dependency.
 type Candidate = (Text, Option<InstanceId>);
 
 impl ProviderRequest {
-    /// Adds the property `PROPERTY.ATTRIBUTE` if a property that takes an attribute of a resource
-    /// holds only that resource's reference id.
+    /// Handles a property that holds only another resource's id (from `get_resource`), although the
+    /// provider needs an attribute of that resource. An example is a software deployment's
+    /// `config`.
+    ///
+    /// Finds the resource, and passes its attribute to the provider as an extra property named
+    /// `PROPERTY.ATTRIBUTE`.
     pub(crate) fn with_whole_value(
         mut self: Box<Self>,
         replica: &Replica,
@@ -62,8 +69,9 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns the dependencies whose type has `attribute`. The search only passes through resources
-    /// that forward values, such as nested stacks.
+    /// Returns the direct and indirect dependencies whose type has `attribute`. The search visits
+    /// only resources without an external object, such as the nested stacks that pass a value
+    /// along.
     fn candidates(&self, machine: &StateMachine, attribute: &str) -> Vec<Candidate> {
         let mut to_visit = machine.requires(self.snapshot.assignment.resource).to_vec();
         let mut seen: BTreeSet<_> = to_visit.iter().copied().collect();
@@ -86,7 +94,8 @@ impl ProviderRequest {
     }
 }
 
-/// Returns the distinct values of `attribute` among the candidates whose reference id is `id`.
+/// Finds the candidate resources for which `get_resource` returns `id`, and returns their distinct
+/// values of `attribute`.
 fn values_for(
     rows: &Rows<'_>,
     progress: &ChunkProgress,

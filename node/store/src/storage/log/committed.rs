@@ -1,7 +1,9 @@
-//! Protects committed entries from a leader whose log lacks them.
+//! Rejects requests from a leader whose log conflicts with entries that this member knows to be
+//! committed.
 //!
-//! Raft never elects such a leader, unless a member's files were rolled back. openraft therefore
-//! assumes that committed entries match, and would skip the leader's entries at those indexes.
+//! Raft elects such a leader only if a member's files were rolled back to an older copy. openraft
+//! does not handle that case: it assumes that committed entries match, and would silently skip the
+//! leader's conflicting entries.
 
 use std::io;
 
@@ -36,7 +38,8 @@ impl LogStore {
             let state = self.shared.lock();
             (state.vote, state.committed)
         };
-        // A deposed leader may have uncommitted entries at any index. Raft rejects its requests.
+        // Skip the check for a deposed leader, whose log may have uncommitted entries at any index.
+        // Raft rejects the requests of such a leader anyway.
         let is_deposed = vote.is_some_and(|vote| leader.leader_id < vote.leader_id);
         let Some(committed) = committed.filter(|_| !is_deposed) else {
             return Ok(());

@@ -1,4 +1,5 @@
-//! Applies that are interrupted by `SIGKILL`, or that run concurrently.
+//! Tests for applies on a cluster when a member or the CLI is killed with `SIGKILL`, and for
+//! applies that run concurrently.
 
 use std::fs;
 use std::process::Child;
@@ -8,8 +9,9 @@ use anneal_test_support::{TEST_TIMEOUT, eventually};
 
 use super::{Cluster, MEMBERS};
 
-/// While its gate file exists, the create of `b` stalls after changing the cloud. The delete of `a`
-/// stalls before changing the cloud.
+/// A chain of three resources with two calls that a test can stall. Each call blocks while the file
+/// in its `while_file` exists. The create of `b` blocks after creating the object, and the delete
+/// of `a` blocks before deleting the object.
 const SOURCE: &str = r#"
 resource "rehearsal_thing" "a" {
   name       = "a"
@@ -38,7 +40,9 @@ locals {
 "#;
 
 const CREATES: [&str; 3] = ["create a", "create b", "create c"];
-/// An adopted object is updated, because the cloud does not store all of its arguments.
+/// The changes that the cloud should record if the result of creating `b` is lost, and Anneal then
+/// adopts the existing object. The cloud does not store all arguments of `b`, so the adopted object
+/// differs from the configuration and needs an update.
 const ADOPTION: [&str; 4] = ["create a", "create b", "update b", "create c"];
 const DELETES: [&str; 3] = ["delete c", "delete b", "delete a"];
 
@@ -49,7 +53,8 @@ fn project() -> Project {
     project
 }
 
-/// A command whose provider call stalls after a given change of the cloud.
+/// A running CLI command that is blocked in a provider call. The call blocks once the cloud has
+/// seen a given change, such as `create b`, and resumes when the `gate` file is removed.
 struct Stalled {
     command: Option<Child>,
     gate: String,
@@ -80,7 +85,8 @@ impl Stalled {
         command.wait().unwrap();
     }
 
-    /// Lets the provider respond, waits for the command, and returns all changes of the cloud.
+    /// Unblocks the stalled provider call, and waits for the CLI command and the cluster to finish.
+    /// Returns all changes that the fake cloud recorded.
     fn finish(mut self, cluster: &Cluster) -> Vec<String> {
         fs::remove_file(cluster.project.path(&self.gate)).unwrap();
         if let Some(command) = self.command {
@@ -93,7 +99,8 @@ impl Stalled {
     }
 }
 
-/// Calls `crash` inside a create, a replacement and a destroy. Each change must happen once.
+/// Runs a create, a replacement and a destroy, and calls `crash` while each of them is blocked in a
+/// provider call. Asserts that the cloud sees every change exactly once despite the crashes.
 fn crash_in_each_phase(crash: impl Fn(&mut Cluster, &mut Stalled, &str)) {
     let mut cluster = Cluster::start(project());
     let run = |cluster: &mut Cluster, verb: &str, change: &str| {
@@ -132,7 +139,8 @@ fn killing_the_executing_member_repeats_no_change() {
         let is_leader_too = verb == "destroy";
         cluster.make_leader((executor + usize::from(!is_leader_too)) % MEMBERS);
         cluster.kill(executor);
-        // The command fails while the host has no engine, but the cluster resumes by itself.
+        // Discard the CLI command, which fails while the host has no engine. The cluster must
+        // finish the change by itself once the member has restarted.
         stalled.kill_command();
         cluster.restart(executor);
     });
@@ -146,7 +154,8 @@ fn killing_the_command_and_running_it_again_repeats_no_change() {
     });
 }
 
-/// Loses the host that is creating `b`. Returns the changes so far.
+/// Starts an apply, and permanently removes the executing host while it is creating the resource
+/// `b`. Returns the changes that the fake cloud has recorded so far, such as `create a`.
 fn lose_host_during_create(cluster: &mut Cluster) -> Vec<String> {
     let mut stalled = Stalled::start(cluster, "apply", "create b");
     stalled.kill_command();
@@ -182,7 +191,8 @@ fn object_that_cannot_be_found_is_not_created_again() {
     let present = format!("--present={}", object["id"].as_str().unwrap());
     let anneal = cluster.anneal();
     anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
-    // The lost engine may have been assigned `c` together with `b`.
+    // The lost engine may have been assigned the creates of `b` and `c` in one batch. The outcome
+    // of `c` is then unknown too, and the apply fails until `c` is resolved as absent.
     if anneal.run(&["apply", "--yes"]).code != 0 {
         anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.c", "--absent"]);
     }

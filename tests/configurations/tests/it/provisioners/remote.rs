@@ -35,7 +35,8 @@ fn project(body: &str) -> Project {
             .args(arguments)
             .arg(project.path(name)));
     }
-    // The format of `tls_private_key.private_key_pem`.
+    // Generate the RSA key in PEM format, as Terraform's `tls_private_key.private_key_pem` provides
+    // it.
     let arguments = ["-q", "-N", "", "-t", "rsa", "-b", "2048", "-m", "PEM", "-f"];
     run(Command::new("ssh-keygen")
         .args(arguments)
@@ -69,7 +70,8 @@ resource "terraform_data" "a" {{
 
 /// Runs `sshd` in inetd mode, so that no process outlives its connection. Returns the port.
 fn start_server(project: &Project) -> u16 {
-    // Only root needs this directory, and only root can create it.
+    // `sshd` requires `/run/sshd` only when it runs as root. Other users cannot create the
+    // directory, so ignore the error.
     let _ = fs::create_dir_all("/run/sshd");
     let [host, ecdsa, authorized] = ["host", "host_ecdsa", "authorized"].map(|it| project.path(it));
     let settings = format!(

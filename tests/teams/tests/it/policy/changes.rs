@@ -11,7 +11,8 @@ use super::{
 
 const HARMLESS: &str = "resources: {other: {type: 'OS::Heat::None'}}";
 
-/// Starts a member. `file.yaml` declares the file `../page`, and `harmless.yaml` has no effects.
+/// Starts a member and writes the test's templates. `file.yaml` and `patch.yaml` declare the file
+/// `../page`. `harmless.yaml` changes nothing outside Anneal.
 fn served() -> Project {
     let project = Project::new("").served();
     let path = project.path("../page");
@@ -128,7 +129,8 @@ fn tightened_policy_freezes_a_stack_without_touching_its_objects() {
 #[test]
 fn accepted_change_is_checked_again_before_execution_and_is_not_rolled_back() {
     let project = served();
-    // An empty pool delays the actions until the policy has changed.
+    // Restrict the namespace to a pool that has no engines, so that no action runs until the policy
+    // changes below.
     run(&project, "namespace set default --pool later");
     run(&project, "stack create app -f file.yaml");
     let careful = project.read("file.yaml").replace("/page", "/second");

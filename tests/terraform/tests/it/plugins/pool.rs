@@ -10,7 +10,8 @@ use anneal_test_support::{TEST_TIMEOUT, eventually};
 use super::*;
 use crate::host::kill;
 
-/// Runs a plan that creates an object in `region`, and returns the id of the process that served it.
+/// Plans the creation of an object in `region`, and returns the PID of the plugin process that
+/// handled the request.
 fn plan(pool: &PluginPool, workspace: &Workspace, region: &str) -> u32 {
     let plugins = pool.plugins(
         &requirements(""),
@@ -98,7 +99,8 @@ fn a_stack_keeps_its_version_until_the_constraint_excludes_it() {
         "2.0.0"
     );
 
-    // Engines search the host directory, but not `.terraform`.
+    // The selected provider must have been copied to the host directory, because engines do not
+    // search `.terraform`.
     let sources = ProviderSources::in_folders(&workspace.path("host"), []);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let copies = runtime.block_on(installed(&sources)).unwrap();

@@ -1,4 +1,7 @@
-//! Applies the plan of a configuration, and then the blocks that the plan deferred.
+//! Applies the plan of a Terraform configuration, and then plans and applies any deferred blocks.
+//!
+//! A block is deferred if its `count`, `for_each` or provider configuration depends on values that
+//! are known only after an apply.
 
 use std::path::Path;
 
@@ -20,11 +23,13 @@ use crate::follow::{
 };
 use crate::output::{self, Out};
 
-/// Maximum number of plans that `--yes` computes while other changes keep making them stale.
+/// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
+/// concurrent change to the stack makes the plan stale.
 const MAX_ATTEMPTS: usize = 5;
 
-/// Maximum number of further plans for deferred blocks. Each plan resolves one level of blocks that
-/// depend on other deferred blocks, and real configurations have two or three.
+/// Maximum number of follow-up plans for deferred blocks. A deferred block may depend on another
+/// deferred block, and each level of such a chain needs its own plan. Real configurations have two
+/// or three levels.
 const MAX_DEFERRED_ROUNDS: usize = 20;
 
 /// The settings with which plans are shown, confirmed and applied.
@@ -102,7 +107,10 @@ pub(in crate::command::plan) async fn apply_saved(
     outcome
 }
 
-/// Fails if a new stack would create the objects of another state again.
+/// Refuses to create a stack whose objects may already be managed elsewhere.
+///
+/// Fails if `unused_state` is set. The string describes a Terraform state or local Anneal state
+/// that was not imported. A new stack would create the objects of that state a second time.
 pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
     let Some(state) = unused_state else {
         return Ok(());
@@ -163,7 +171,9 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Returns the plan that was applied.
+    /// Plans `change`, asks for confirmation, and applies the plan. With `--yes`, plans again if
+    /// the plan has become stale, for at most `MAX_ATTEMPTS` attempts. Returns the plan that was
+    /// applied.
     async fn plan_and_apply(&self, change: &mut Change) -> Outcome<ConfigurationPlan> {
         let attempts = match self.execution.confirmation.yes {
             true => MAX_ATTEMPTS,
@@ -187,7 +197,8 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Plans and applies the blocks that `applied` deferred, until none remains.
+    /// Plans and applies the deferred blocks, which could not be planned until the plan `applied`
+    /// had been applied. Repeats until a plan defers no more blocks.
     async fn apply_deferred(
         &self,
         mut request: ConfigurationRequest,
@@ -196,7 +207,8 @@ impl<'a> Applier<'a> {
         if destroys_stack(&request) {
             return Ok(());
         }
-        // The first plan has performed the imports and the forced replacements.
+        // The plan that was just applied has already imported the Terraform state and performed the
+        // `--replace` replacements. Do not repeat either in the follow-up plans.
         request.terraform_state = None;
         request.header.replace.clear();
         if let Some(settings) = &mut request.header.configuration {
@@ -230,7 +242,11 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Like [`Self::review`], but `--yes` covers only creations, because nobody has seen the plan.
+    /// Like [`Self::review`], for a follow-up plan. A follow-up plan covers the blocks that could
+    /// not be planned until an earlier plan was applied.
+    ///
+    /// With `--yes`, fails if the plan updates, replaces or deletes an object, because the operator
+    /// has not seen this plan.
     async fn review_deferred(
         &self,
         request: &ConfigurationRequest,
@@ -282,8 +298,8 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Submits `plan` and waits for the result. A plan without changes is submitted too, because
-    /// the stack stores the sources, the credentials and the lifecycle settings.
+    /// Submits `plan` and waits for the result. A plan that changes no object is submitted too, to
+    /// update the source files, credentials and lifecycle settings that the stack stores.
     async fn submit(
         &self,
         request: &ConfigurationRequest,
@@ -307,7 +323,8 @@ impl<'a> Applier<'a> {
             }
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // A refresh could start repairs that the plan did not list.
+        // Skip the final drift check of external objects, which the stack reads but does not
+        // manage. The check could start repairs that the plan did not list.
         change.refresh_external = false;
         let goal = match destroys_stack(request) {
             true => Goal::Deleted,
@@ -319,7 +336,8 @@ impl<'a> Applier<'a> {
         if is_last || ctx.format() == OutputFormat::Table {
             finish_with_goal(ctx, session, change, goal, wait_mode).await?;
         } else {
-            // Scripts expect a single JSON object.
+            // Some blocks were deferred to a follow-up plan, so wait without printing a result yet.
+            // Scripts expect the whole command to print a single JSON object.
             session.start_executing();
             wait_quietly(ctx, session, change, goal, wait_mode).await?;
         }
@@ -327,7 +345,8 @@ impl<'a> Applier<'a> {
     }
 }
 
-/// Returns the failure of a command that has applied only the first part of a configuration.
+/// Builds the error for a partially applied Terraform configuration: an earlier plan succeeded, but
+/// the blocks that were deferred to a follow-up plan were not applied.
 fn incomplete(reason: &str) -> Failure {
     let hint = "the earlier changes remain applied; to review and apply the rest, run `anneal \
                 apply` again";

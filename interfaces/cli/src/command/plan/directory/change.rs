@@ -1,4 +1,5 @@
-//! Builds the request for a directory, and selects its stack.
+//! Builds the request to plan or apply a directory of `.tf` files, and finds the stack that belongs
+//! to the directory.
 
 use std::path::Path;
 
@@ -17,7 +18,8 @@ use crate::embedded::Embedded;
 use crate::exit::{Failure, Outcome};
 use crate::submission::read_document;
 
-/// A requested change to the stack of a configuration.
+/// A request to plan or apply a directory of `.tf` files, with the data needed to find the
+/// directory's stack.
 pub(super) struct Change {
     pub(super) request: ConfigurationRequest,
     storable_variables: Option<StorableVariables>,
@@ -25,14 +27,15 @@ pub(super) struct Change {
     is_name_derived: bool,
     /// The arguments of `--tag`, if any.
     tags: Option<Vec<String>>,
-    /// Describes a Terraform state or local state whose objects a new stack would duplicate.
+    /// Describes a Terraform state or local Anneal state that already exists in the directory. Used
+    /// in messages that warn that a new stack would create the objects of that state a second time.
     other_state: Option<String>,
     pub(super) stack_exists: bool,
 }
 
 impl Change {
-    /// Loads the configuration. Without a cluster, also changes to the configuration's directory,
-    /// which holds the local state.
+    /// Loads the Terraform configuration. If no cluster endpoints are set, also makes the
+    /// configuration's directory the working directory, because the local state is stored there.
     pub(super) fn load(
         ctx: &CliContext,
         directory: &Path,
@@ -67,7 +70,9 @@ impl Change {
         request.terraform_state = state;
         request.header.options = Some(args.options.clone().into());
         request.header.replace.clone_from(&args.replace);
-        // No member checks local state for drift between commands.
+        // Without cluster endpoints, the command uses the local state in `.anneal`, and no server
+        // checks for drift between commands. In that case, read every object before planning by
+        // default.
         request.header.refresh = args.refresh.unwrap_or(!ctx.has_endpoints());
         let has_local_state = ctx.has_endpoints() && Embedded::exists_in(directory);
         let local_state = has_local_state.then(|| "the local state in .anneal".to_owned());
@@ -85,7 +90,8 @@ impl Change {
         })
     }
 
-    /// Looks up the stack, and tags a new stack with the directory from which it is created.
+    /// Looks up the target stack and records whether it exists. For a new stack, or if `--tag`
+    /// replaces the tags, adds a tag to the request that identifies the configuration's directory.
     pub(super) async fn select_stack(&mut self, session: &Session) -> Outcome {
         let (name, identity) = (self.request.stack(), &self.identity);
         let stack = match self.is_name_derived {
@@ -106,7 +112,9 @@ impl Change {
         Ok(())
     }
 
-    /// Describes the state that the plan ignores, unless the stack has replaced that state.
+    /// Describes the existing Terraform state or local state whose objects this plan would
+    /// duplicate. Returns `None` if the stack already exists, because the stack then supersedes
+    /// that state.
     pub(super) fn unused_state(&self) -> Option<&str> {
         self.other_state.as_deref().filter(|_| !self.stack_exists)
     }
@@ -114,7 +122,8 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state().map(str::to_owned);
-        // The JSON shows secrets, so `apply` must not print it.
+        // `anneal apply FILE` prints `saved.text`. If the plan was rendered in Terraform's JSON
+        // format, that text contains secrets, so replace the text with a one-line summary.
         if has_setting(&self.request, |it| it.terraform_json) {
             let (counts, replaced) = (&plan.summary, plan.summary.replace);
             let (added, deleted) = (counts.create + replaced, counts.delete + replaced);
@@ -155,7 +164,8 @@ fn check_flags(args: &ChangeArgs) -> Outcome {
     Err(Failure::Usage(problem.into()))
 }
 
-/// Returns whether `request` sets a flag of the configuration.
+/// Reads a boolean from the Terraform settings of `request`, using the accessor `is_set`. Returns
+/// `false` if the request has no such settings.
 pub(super) fn has_setting(
     request: &ConfigurationRequest,
     is_set: impl FnOnce(&v1::Configuration) -> bool,
