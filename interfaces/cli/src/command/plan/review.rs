@@ -74,7 +74,8 @@ pub(crate) enum Review {
     Reject(Decision),
     /// Apply an approved plan and wait for the result
     #[command(
-        after_help = "--var and --var-file set only ephemeral variables, which are not stored."
+        after_help = "--var and --var-file can set only ephemeral variables, which are not saved \
+                      with the plan."
     )]
     Apply {
         #[command(flatten)]
@@ -306,7 +307,8 @@ async fn apply(
     let summary = details.plan.and_then(|it| it.summary);
     if summary.is_some_and(|it| !it.deferred.is_empty()) {
         output::note(
-            "note: to apply the deferred blocks, run `anneal plan --request-review` again",
+            "note: some blocks could not be planned until this plan was applied; to request a \
+             review of their changes, run `anneal plan --request-review` again",
         );
     }
     Ok(())
