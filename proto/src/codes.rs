@@ -86,7 +86,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("not_voter", "The member is not a voter."),
     ("nothing_to_import", "The resource's type has no external object."),
     ("page_token", "The page token is invalid."),
-    ("physical_id_held", "Another resource already manages the object with that physical id."),
+    ("physical_id_held", "Another resource instance already manages the object with that id."),
     ("plan_stale", "The stack has changed since the plan was made."),
     ("plan_unknown", "The approved plan cannot be verified, because a provider failed to plan the \
         change again."),

@@ -117,8 +117,8 @@ pub struct CallContext {
     /// A token that increases with every assignment for this instance. Reads without an assignment,
     /// such as background refreshes, use 0.
     pub fencing_token: u64,
-    /// Whether earlier calls for this instance ran on this host. That is true for a host-bound
-    /// instance, and for a probe of an interrupted call that ran here. If a provider writes a local
+    /// Whether the instance is bound to this host or, for a probe, whether the interrupted call
+    /// that is being probed ran on this host. If a provider writes a local
     /// record before acting, a missing record then proves that the operation never started.
     pub host_bound: bool,
     /// The stack name, for messages and human-readable object names.

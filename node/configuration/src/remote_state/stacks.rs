@@ -260,7 +260,7 @@ impl<'a> SourceStacks<'a> {
             )
         } else if old_backend.filter(is_remote) != backend.as_deref().filter(is_remote) {
             Some(
-                "the `backend` block has changed. Applying saves the change, because \
+                "the backend differs from the recorded one. Applying saves it, because \
                 `terraform_remote_state` in other stacks finds this stack by its backend.",
             )
         } else {

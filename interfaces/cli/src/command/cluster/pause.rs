@@ -269,7 +269,7 @@ fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str
         "failed" if resource.observed == "absent" => ("create", resource.reason.clone()),
         "failed" => ("update", resource.reason.clone()),
         _ if resource.observed == "absent" || resource.physical_id.is_empty() => {
-            ("create", found("the resource has no recorded object"))
+            ("create", found("the object is missing or not created yet"))
         }
         "waiting" => ("none", resource.reason.clone()),
         _ => ("update", found("differs from the template")),

@@ -264,7 +264,7 @@ impl<'a> Applier<'a> {
             self.show(plan)?;
             return Err(incomplete(
                 "the remaining (deferred) changes would update, replace or delete existing \
-                 objects, but --yes approves deferred changes only if they create objects",
+                 objects, but --yes approves deferred changes only if they do none of these",
             ));
         }
         let reviewed = self.review(request, plan).await;
