@@ -33,7 +33,8 @@ use anneal_statemachine::{
 };
 use clap::Parser;
 
-/// Number of resources per staged part, matching the leader's part size.
+/// A large change is written to the log in parts. This is the number of resources per part, the
+/// same as a real leader uses.
 const PART_SIZE: usize = 500;
 /// Number of actions assigned or reported in a single entry.
 const BATCH_SIZE: usize = 256;

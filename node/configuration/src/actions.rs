@@ -171,8 +171,8 @@ fn export(change: &ResourceChange, object: &StateObject) -> Result<(String, Byte
     ))
 }
 
-/// Returns the stored data sources that must be read again, so that their dependents are applied
-/// with the values that the plan showed.
+/// Returns the data sources whose stored results are out of date. The apply must read them again,
+/// so that their dependents get the values that the plan showed.
 pub(crate) fn outdated_data_sources(
     plan: &Plan,
     stored: &Stored<'_>,

@@ -15,7 +15,8 @@ use serde_json::Value as Json;
 
 use crate::stored::{Stored, applied_provider};
 
-/// The applied configuration of each settled instance without recorded drift.
+/// The arguments and provider settings that were last applied to each instance. Excludes instances
+/// with pending work or recorded drift.
 pub(crate) struct Applied(BTreeMap<InstanceAddress, AppliedConfig>);
 
 struct AppliedConfig {

@@ -27,8 +27,8 @@ pub(crate) struct Recorder<'a> {
     pub(crate) plugins: &'a Plugins,
     pub(crate) host: &'a dyn Host,
     pub(crate) sources: &'a SourceStacks<'a>,
-    /// The paths of `plan/` and `apply/`, or `None` if planning and applying use the same
-    /// directory.
+    /// The paths of the two copies of the stack's files: `plan/` for planning and `apply/` for
+    /// actions. `None` if both use the same directory.
     pub(crate) copies: Option<(&'a str, &'a str)>,
     pub(crate) reviewed: &'a Results,
     pub(crate) results: RefCell<Results>,

@@ -45,8 +45,8 @@ pub(crate) struct WorkingDirectory<'a> {
     pub(crate) apply_root: String,
     /// The value of `path.cwd`.
     pub(crate) cwd: String,
-    /// The host that stores the working directory of the stack's current revision, and the id of
-    /// the upload that the directory must contain.
+    /// The host and the uploaded files that the stack's current revision uses for its working
+    /// directory, if any.
     pub(crate) pin: Option<Pin>,
     host: &'a str,
     copies: Option<Copies<'a>>,
@@ -128,22 +128,23 @@ impl<'a> WorkingDirectory<'a> {
         })
     }
 
-    /// Returns the paths of `plan/` and `apply/`, or `None` if the user's own directory is used
-    /// instead of uploaded files.
+    /// Returns the paths of the two copies of the uploaded files: `plan/`, in which plans run, and
+    /// `apply/`, in which actions run. Returns `None` if both run in the user's own directory.
     pub(crate) fn copies(&self) -> Option<(&str, &str)> {
         let copies = self.copies.as_ref()?;
         copies.plan.to_str().zip(copies.apply.to_str())
     }
 
-    /// If the files of earlier applies are not available to this plan, returns the host that stored
-    /// them.
+    /// Detects a lost working directory. If this plan cannot access the files of earlier applies,
+    /// returns the host that used to store them.
     pub(crate) fn lost_on(&self) -> Option<&str> {
         let (pin, copies) = self.pin.as_ref().zip(self.copies.as_ref())?;
         (!copies.has_earlier_files()).then_some(&pin.host)
     }
 
-    /// Stages the uploaded and the generated files. Returns this host and the upload's id, which
-    /// the new revision stores so that its actions can install the files.
+    /// Sets aside the uploaded and generated files for the apply. Returns a `Pin` with this host
+    /// and the id of those files. The new revision stores the `Pin`, so that its actions can find
+    /// and install the files.
     pub(crate) fn stage(&self) -> Result<Option<Pin>, SubmitError> {
         let upload = self.copies.as_ref().map(Copies::stage).transpose();
         Ok(upload.map_err(disk_error)?.map(|upload| Pin {

@@ -59,7 +59,8 @@ struct Apply {
 }
 
 enum StackKey {
-    /// The namespace and the name of a stack that may not exist yet.
+    /// Identifies the stack by namespace and name, because a newly planned stack may not have an id
+    /// yet.
     Planned(String, String),
     Stored(u64),
 }
@@ -91,8 +92,8 @@ impl LateInputs {
         }
     }
 
-    /// Drops the values of replaced applies and deleted stacks, closes the ephemeral resources that
-    /// are no longer in use, and renews the others.
+    /// Performs periodic cleanup. Forgets an apply's values once a newer apply has superseded it or
+    /// its stack is deleted. Closes idle ephemeral resources, and renews those still in use.
     pub fn sweep(&self) {
         let applies = lock(&self.applies).clone();
         for (id, apply) in applies {
@@ -139,7 +140,8 @@ impl LateInputs {
         self.stacks.member_id()
     }
 
-    /// Keeps the ephemeral variables of an apply that is about to be committed.
+    /// Holds the ephemeral variables of the apply `id` in memory for later evaluations. Called
+    /// before the apply is committed.
     pub(crate) fn keep(&self, id: &str, namespace: &str, name: &str, mut variables: InputValues) {
         // Do not keep variables that come from the namespace's secrets, because each evaluation
         // reads their current values.

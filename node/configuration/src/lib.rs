@@ -68,7 +68,8 @@ impl Configurations {
         }
     }
 
-    /// Sets the evaluator of late inputs, which keeps the ephemeral variables of each apply.
+    /// Sets the component that evaluates unstored arguments, such as ephemeral values, during an
+    /// apply. Each apply hands its ephemeral variables to this component.
     #[must_use]
     pub fn with_late_inputs(mut self, late: Arc<LateInputs>) -> Self {
         self.late = Some(late);

@@ -43,10 +43,11 @@ pub(crate) struct Record {
     /// id cannot reveal a secret.
     #[prost(bytes = "vec", tag = "5")]
     seed: Vec<u8>,
-    /// Whether the plan relies on drift detection instead of reading unchanged objects.
+    /// Whether the plan skips refreshing objects whose configuration is unchanged, and trusts the
+    /// last background drift check instead.
     #[prost(bool, tag = "6")]
     pub(crate) trusts_observations: bool,
-    /// The digest of the sources, the variables and the options.
+    /// The digest of the user's inputs to the plan: source files, variables and options.
     #[prost(bytes = "vec", tag = "7")]
     pub(crate) inputs: Vec<u8>,
     /// The digest of each file that a function has read.
@@ -59,7 +60,8 @@ pub(crate) struct Record {
     /// The names of the resources with pending or running actions when the plan was computed.
     #[prost(string, repeated, tag = "11")]
     unfinished: Vec<String>,
-    /// Whether the apply starts with an empty working directory, although the stack had one.
+    /// Whether the stack's working directory was lost, so that the apply starts with an empty
+    /// directory.
     #[prost(bool, tag = "12")]
     is_directory_lost: bool,
     /// The names of the ephemeral variables that were set for the plan. The apply must set the same
@@ -237,9 +239,9 @@ impl Record {
         let Some(reviewed) = reviewed else {
             return false;
         };
-        // Allow the apply to do less than the reviewed plan if that plan had unknown values and
-        // actions were still pending. Once those values are known, a replacement may become an
-        // update, or the change may disappear.
+        // Actions that were still pending may have produced values that the reviewed plan did not
+        // know. With those values, a replacement may become an update, or a change may disappear.
+        // Accept both outcomes.
         let may_shrink = !self.unfinished.is_empty() && !reviewed.unknown.is_empty();
         match now {
             Some(now) if is_same_action => now.digest == reviewed.digest,

@@ -43,7 +43,8 @@ use crate::{document, load, namespace, state_import};
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
                                every object.\nTo read them all, pass -refresh=true.";
 
-/// The plugin selected for each provider, as stored under the `$program` key.
+/// The plugin selected for each provider. Each value is the JSON stored under `$program` in that
+/// provider's configuration.
 type Programs = BTreeMap<ProviderAddress, Json>;
 
 pub(crate) struct Run<'a> {
@@ -58,7 +59,8 @@ pub(crate) struct Run<'a> {
     pub(crate) is_display_only: bool,
 }
 
-/// A loaded configuration with running plugins.
+/// State shared by the steps of a plan, once the configuration is loaded and its provider plugins
+/// have started.
 struct Session<'a> {
     context: Context<'a>,
     stored: &'a Stored<'a>,
@@ -152,8 +154,9 @@ impl Run<'_> {
         record.sources = sources.digest(&record.seed());
         record.files = host.digests();
         record.data_sources = recorder.results.take();
-        // If the plan must be repeated, reuse the data source results only if there were no
-        // warnings. A replayed result would not report its warnings again.
+        // The plan may have to run again, and can then reuse the results of its data sources. Do
+        // not reuse them if there were warnings, because a reused result would not report its
+        // warnings.
         let reads = match has_warnings {
             true => &no_results,
             false => &record.data_sources,

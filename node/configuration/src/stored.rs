@@ -23,7 +23,8 @@ use serde_json::Value as Json;
 /// A stored stack, indexed by resource name.
 pub(crate) struct Stored<'a> {
     pub(crate) stack: &'a StoredStack,
-    /// The newest instance of each resource, unless that instance is deposed.
+    /// The newest instance of each resource, by resource name. Ignores deposed instances, which
+    /// have been replaced and await deletion.
     pub(crate) current: BTreeMap<&'a str, &'a StoredInstance>,
 }
 

@@ -36,21 +36,23 @@ const CALLS: u64 = 16;
 const ROUND_MS: u64 = 5;
 /// Minimum and maximum duration of a provider call.
 const CALL_MS: (u64, u64) = (50, 500);
-/// Maximum number of uncommitted batches, matching the real dispatcher.
+/// Maximum number of assignment batches that may be proposed but not yet committed. Matches the
+/// real dispatcher.
 const MAX_PENDING: usize = 3;
-/// Maximum number of results per entry.
+/// Maximum number of action results reported in a single log entry.
 const MAX_RESULTS: usize = 256;
-/// A new small stack is created after every this many scheduling decisions.
+/// Number of scheduling decisions between the creation of one small stack and the next.
 const SMALL_EVERY: u64 = 20;
 const SMALL: u64 = 10;
 /// An engine expires every `EXPIRY_EVERY` rounds and registers again `BACK_AFTER` rounds later.
 const EXPIRY_EVERY: u64 = 40;
 const BACK_AFTER: u64 = 30;
-/// The run ends after this many rounds without a decision. Must exceed the longest cooldown.
+/// The simulation ends after this many rounds in which the scheduler decides nothing. Must exceed
+/// the longest cooldown.
 const QUIET_ROUNDS: u64 = 600;
 
-/// Progress of a small stack. `declared_at` is the decision count at the time the stack was
-/// created.
+/// Tracks how long a small stack waits to be scheduled. `declared_at` is the number of scheduling
+/// decisions made before the stack was created.
 struct SmallStack {
     declared_at: u64,
     assigned: u64,

@@ -37,7 +37,8 @@ pub(crate) struct Outbox {
     /// Prefix of notification ids. Keeps the ids unique across webhooks, and across clusters
     /// restored from the same backup.
     id_prefix: String,
-    /// The sequence numbers of the queued notifications that have been committed.
+    /// The part of the notification queue that is committed to the Raft log, as a range of sequence
+    /// numbers.
     committed: Range<u64>,
     uncommitted: BTreeMap<u64, StoredNotification>,
     events_since_commit: u64,
@@ -57,8 +58,8 @@ impl Outbox {
 
     pub(crate) fn subscribe(&mut self, events: Vec<i32>) {
         self.subscribed = events;
-        // Commit the cursor. Otherwise a new leader would resume from an older cursor, and report
-        // past events of the newly subscribed types.
+        // Persist the cursor with the next commit. A new leader would otherwise replay older
+        // events, and send notifications for event types that were not subscribed at the time.
         self.is_dirty = true;
     }
 

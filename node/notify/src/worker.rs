@@ -35,14 +35,15 @@ const RESUME_POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// never points into the middle of an `Update`.
 #[derive(Default)]
 pub(crate) struct Update {
-    /// Index of the last entry.
+    /// The log index of the last entry in this batch.
     pub(crate) index: u64,
     pub(crate) occurrences: Vec<Occurrence>,
     /// Number of events in the batch, including those that webhooks do not report.
     pub(crate) event_count: u64,
     /// Whether a webhook or a review has changed.
     pub(crate) has_record_changes: bool,
-    /// Set if batches were missed, so their events must be read from storage.
+    /// Whether earlier batches of log entries were missed. If so, the webhook task must read their
+    /// events from storage.
     pub(crate) is_gap: bool,
 }
 
@@ -171,7 +172,8 @@ impl<'a> Worker<'a> {
         Ok(())
     }
 
-    /// Picks up a replaced configuration and new reviews.
+    /// Reloads the webhook's configuration if it has changed, and checks for new plan reviews to
+    /// report.
     fn read_records(&mut self) -> Result<(), Interruption> {
         self.replica.read(|state| {
             if records::version(state, &self.id.outbox_key()) != self.outbox_version {

@@ -76,7 +76,7 @@ struct Entry {
 }
 
 enum ErrorSource {
-    /// Look up the last error of this resource or of its current instance.
+    /// The error comes from the last failure of this resource or of its current instance.
     Resource(ResourceId, Option<InstanceId>),
     ReplacedInstance(InstanceId),
 }
@@ -106,7 +106,8 @@ impl PartialExplanation {
 }
 
 impl Entry {
-    /// Creates an entry that names no resource, and so describes the subject of the request.
+    /// Creates an entry without a resource name. Such an entry is about the stack or resource that
+    /// the user asked to explain.
     fn new(messages: Vec<v1::CodedMessage>) -> Self {
         Self {
             reason: v1::Reason {
@@ -131,7 +132,7 @@ impl Entry {
     }
 }
 
-/// Builds entries from the state at one point in time.
+/// Builds the entries of an `Explain` response from a single view of the state machine.
 struct Explainer<'s> {
     state: &'s StateMachine,
     now_ms: u64,

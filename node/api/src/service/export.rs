@@ -78,7 +78,8 @@ struct ExportWriter {
     redactor: Option<Redactor>,
     /// The stack's revision when the export began. The export fails if the revision changes.
     revision: Revision,
-    /// The differences from the current revision, if an earlier revision was requested.
+    /// When an earlier revision is exported, describes how that revision differs from the current
+    /// revision.
     earlier: Option<PastDeclaration>,
     requested_revision: Option<Revision>,
     /// Output that has not been sent yet.

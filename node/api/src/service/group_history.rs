@@ -18,9 +18,11 @@ pub(super) struct GroupHistory {
 }
 
 impl GroupHistory {
-    /// Returns the digest of the stack's parameters, in which the history of the group `name` is
-    /// stored. Returns `None` if `name` has no scaling policy or rolling update, and thus no
-    /// history. This spares most listings a read of the parameters.
+    /// Locates the history of the group `name`. The history is stored in the stack's parameters, so
+    /// this returns their digest.
+    ///
+    /// A group without a scaling policy or rolling update has no history. The result is then
+    /// `None`, so most listings need not read the parameters.
     pub(super) fn source(state: &StateMachine, stack: StackId, name: &str) -> Option<Digest> {
         let has_policy = state.resource_named(stack, name).is_some_and(|group| {
             let key = RESOLVED_PREFIX.into();

@@ -36,14 +36,16 @@ const MAX_NESTED_SCANNED: usize = 1000;
 /// Appended to a prefix to obtain a key that sorts after all names with that prefix.
 const MAX_CHAR: char = '\u{10ffff}';
 
-/// An entry of a level: a resource, a nested template or a group.
+/// An item in the listing of a single nesting level of a stack: a resource, a nested template or a
+/// group.
 struct LevelEntry {
     name: Text,
     /// The name after which the listing continues.
     resume_after: Text,
-    /// The entry's own resource, if that resource exists and is listed.
+    /// The state of the resource that this entry names. `None` if no such resource exists or the
+    /// resource is hidden from listings.
     snapshot: Option<ResourceSnapshot>,
-    /// Digest of the entry's template fragment.
+    /// Digest of the part of the template source that declares this entry.
     fragment: Option<Digest>,
     /// Summary of the nested resources, or `None` if the entry has none.
     nested: Option<NestedSummary>,
@@ -51,7 +53,7 @@ struct LevelEntry {
     is_new: bool,
     /// The most recent action on the whole stack.
     action: Option<LastAction>,
-    /// The hook at which the entry is waiting.
+    /// The hook (a breakpoint around an action) at which this entry is paused, if any.
     hook: Option<Hook>,
     /// Digest of the stack parameters that record whether this resource group was resized or
     /// replaced. See [`GroupHistory::source`].
@@ -60,7 +62,8 @@ struct LevelEntry {
 
 /// Summary of an entry's nested resources, based on the first `MAX_NESTED_SCANNED` of them.
 struct NestedSummary {
-    /// The most significant phase among the nested resources.
+    /// The phase that represents all nested resources: the highest of their phases according to
+    /// `rank`.
     phase: Phase,
     /// The first failed resource and its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
@@ -202,7 +205,8 @@ fn fragment_field(text: &str, key: &str) -> String {
 /// references it.
 const NESTED_TYPE: &str = "Anneal::Nested";
 
-/// Returns the next entries of the level after the name `after`, ordered by name.
+/// Returns the next batch of direct children of `path`, in name order, starting after the name
+/// `after`.
 fn next_entries(
     state: &StateMachine,
     stack: StackId,
@@ -241,8 +245,8 @@ fn next_entries(
                 let is_known = state.resource_named(stack, &own).is_some()
                     || state.declared(stack, &own).is_some();
                 if is_known {
-                    // Skip all resources nested under `own`. A resource named `own` exists, and its
-                    // entry has already been listed.
+                    // `own` is itself a resource, so its entry has already been listed. Skip the
+                    // resources nested under `own`.
                     after = Some(last);
                     continue;
                 }

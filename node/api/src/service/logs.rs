@@ -98,7 +98,8 @@ async fn newest_logs(
     was_forwarded: bool,
 ) -> Result<v1::LogsReply, Status> {
     let local = read_local_logs(api, log_source, message, disclosure).await?;
-    // A host-bound resource has no output on other hosts.
+    // Do not ask other members if this request came from a member, or if the output was found here
+    // and the resource runs on a single host.
     if was_forwarded || (local.is_some() && log_source.object.host.is_some()) {
         let not_found = || no_logs(&message.name, "no output is stored on this host");
         return local.ok_or_else(not_found);
@@ -320,7 +321,8 @@ fn hidden_parameters(rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<
     let mut secrets = Vec::new();
     for digest in all {
         let stored = rows.blob(digest)?.unwrap_or_default();
-        // Skip parameters that cannot be decoded, because no definition can have used them.
+        // Ignore parameters that cannot be decoded. No resource can have used them, so their values
+        // cannot appear in the log.
         let parameters = read_parameters(&stored).unwrap_or_default();
         let hidden = parameters.values().filter(|parameter| parameter.hidden);
         secrets.extend(hidden.flat_map(|parameter| hidden_texts(&parameter.value)));

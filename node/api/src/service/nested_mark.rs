@@ -8,11 +8,13 @@ use anneal_statemachine::{StateMachine, id::Text, level::Feature};
 /// entry, which must be quick to apply.
 const MAX_MARKED_RESOURCES: usize = 1000;
 
-/// Returns whether the resource `name` contains objects that can be marked.
+/// Returns whether `name` is a nested template or group with objects that can be marked healthy or
+/// unhealthy.
 ///
 /// # Errors
 ///
-/// Returns an error if it contains too many resources, or the cluster's feature level is too low.
+/// Returns an error if `name` contains too many resources, or the cluster's feature level is too
+/// low.
 pub(super) fn check(
     state: &StateMachine,
     target: &ChangeContext,

@@ -33,8 +33,8 @@ pub(super) fn overview_stream(
                 () = api.stop.cancelled() => return None,
                 () = sleep(computed.ttl()) => {}
             }
-            // Also refresh for entries that were applied while this overview was being computed,
-            // because it does not include them.
+            // Wait until the log has advanced past the index at which this overview was computed.
+            // That may already have happened during the computation.
             tokio::select! {
                 () = api.stop.cancelled() => return None,
                 advanced = applied.wait_for(|index| *index > computed.index) => drop(advanced.ok()?),

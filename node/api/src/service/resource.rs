@@ -37,7 +37,8 @@ const NAMES_PER_LOCK: usize = 1000;
 /// Maximum number of events searched for the details of a resource's drift.
 const MAX_EVENTS_SEARCHED: usize = 5000;
 
-/// A resource's in-memory state, without the data stored in rows.
+/// A copy of a resource's in-memory state. Data that must be read from storage is added later by
+/// `complete`.
 pub(crate) struct ResourceSnapshot {
     pub(crate) resource: v1::Resource,
     id: ResourceId,
@@ -52,8 +53,8 @@ pub(crate) struct ResourceSnapshot {
     /// object instead of managing the object.
     reference_definition: Option<Digest>,
     has_failures: bool,
-    /// Log index from which to search for the drift event. Set if the resource has reported drift
-    /// or was marked healthy.
+    /// The log index at which to start searching for the event that describes the resource's drift.
+    /// Set if the resource has reported drift or was marked healthy.
     drift_since: Option<u64>,
     deposed: Vec<InstanceId>,
     /// A replaced instance that must still be deleted. Its wait reason is appended to the
@@ -92,7 +93,8 @@ pub(crate) fn snapshot_resource(
         Some(WaitReason::Settled) => drift_reason(current).is_none(),
         _ => false,
     });
-    // If only a replaced instance is left to delete, its deletion is the resource's pending action.
+    // If the resource is only waiting for an old, replaced instance to be deleted, report that
+    // instance's wait reason.
     let pending = replaced.as_ref().map(|(_, wait)| wait).or(wait.as_ref());
     let assignment_in_flight = current
         .filter(|current| state.queued_behind(current.id).is_none())
@@ -322,8 +324,8 @@ fn physical_id(row: &InstanceRow) -> String {
     shown_id(row.physical_id.as_deref().unwrap_or_default()).to_owned()
 }
 
-/// Returns the state that the provider last observed, including drift that was reported but not
-/// repaired.
+/// Returns `present`, `absent` or `unknown` for the instance's object. An object that a drift check
+/// found missing counts as absent.
 fn observed(row: Option<&InstanceRow>) -> &'static str {
     if row.is_some_and(|row| row.drift == Some(ReportedDrift::Vanished)) {
         return "absent";
@@ -499,8 +501,8 @@ impl ResourceSnapshot {
             set_failure(shown, Some(message));
             add_cause(&mut shown.reason, &mut shown.reason_details, message);
             if matches!(message, Message::ActionRestricted { .. }) {
-                // A restricted action is rejected before it runs. Show the last create or update,
-                // which did complete, as the resource's last action.
+                // The action was forbidden by a restriction, so it never ran. Report the previous
+                // create or update, which completed, as the resource's last action.
                 let completed_action = if shown.updated_ms > 0 {
                     "update"
                 } else {

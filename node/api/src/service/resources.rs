@@ -269,8 +269,8 @@ impl Api {
         let mut after = start.map(|[after]| Text::from(after));
         let mut page = ResourcePage::new(message.page_size);
         loop {
-            // Read the state and the rows from the same snapshot, because the rows determine which
-            // ids are secret.
+            // The stored rows determine which ids in the in-memory state are secret, so read both
+            // from the same snapshot.
             let last = self.replica.read_then(
                 |state| next_batch(state, (stack, after.as_ref()), &filter, detail),
                 |(found, last), rows| {

@@ -287,7 +287,7 @@ impl Api {
         };
         let id = match is_scaling_policy(&found.type_name) {
             true if self.replica.read(is_suspended) => Some(SUSPENDED_SIGNAL_ID.into()),
-            // Each signal to a scaling policy counts separately, so each gets a unique id.
+            // Give each signal to a scaling policy a unique id, so that repeated signals all count.
             true => Some(Text::from(random_signal_id(&request).to_string())),
             false => id,
         };

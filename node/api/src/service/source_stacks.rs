@@ -186,7 +186,8 @@ impl Api {
         };
         let mut changed = Vec::<v1::ChangedSource>::new();
         for change in SourceStack::load_all(&values).filter_map(|it| self.source_change(&it)) {
-            // Merge the entries for the same source stack, which can be referenced in several ways.
+            // A configuration can refer to the same stack in several ways. List that stack only
+            // once, with all of its changed outputs.
             let mut listed = changed.iter_mut();
             match listed.find(|it| it.namespace == change.namespace && it.name == change.name) {
                 Some(listed) => {

@@ -25,7 +25,8 @@ pub(crate) struct StackSnapshot {
     pub(crate) head: Option<Digest>,
 }
 
-/// Copies a stack's in-memory state while the state lock is held. `now_ms` is state time.
+/// Copies a stack's in-memory state while the state lock is held. `now_ms` is the current time on
+/// the state machine's clock, not wall-clock time.
 pub(crate) fn snapshot_stack(
     state: &StateMachine,
     id: StackId,
@@ -71,7 +72,8 @@ pub(crate) fn snapshot_stack(
     })
 }
 
-/// Adds the description and outputs from the template head.
+/// Converts `snapshot` to a full `v1::Stack` by adding the description and outputs from the stored
+/// template.
 pub(crate) fn complete(
     snapshot: StackSnapshot,
     renderer: &OutputRenderer<'_>,

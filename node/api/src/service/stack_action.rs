@@ -37,9 +37,11 @@ pub(super) fn during_stack_action(
     own: ActionAndStatus,
 ) -> ActionAndStatus {
     match (last.map(|last| last.action), own) {
-        // A resource that had already failed also fails the check of its stack.
+        // After a check of the stack, show every failed resource as having failed that check, even
+        // if the failure happened earlier.
         (Some(StackAction::Check), _) if phase == Phase::Failed => ("check", "failed"),
-        // Resources are suspended and resumed through an update.
+        // Suspend and resume are implemented as resource updates. Show an unfinished update under
+        // the name of the stack's action.
         (Some(action @ (StackAction::Suspend | StackAction::Resume)), ("update", status))
             if status != "complete" =>
         {

@@ -43,7 +43,7 @@ use crate::{
     status::to_status,
 };
 
-/// The tag of the stacks in which the Heat API keeps the backups of a snapshot.
+/// The Heat API stores a snapshot's backups in a separate stack. This tag marks such stacks.
 const SNAPSHOT_DATA_TAG: &str = "snapshot";
 
 /// The response stream of a preview.

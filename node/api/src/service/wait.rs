@@ -36,7 +36,8 @@ pub(super) fn is_blocked(wait: &WaitReason) -> bool {
     )
 }
 
-/// Returns whether the last attempt failed, so that the provider's error explains the wait.
+/// Returns whether `wait` was caused by a failed attempt. If so, the provider's error message gives
+/// the details.
 pub(super) fn follows_error(wait: &WaitReason) -> bool {
     matches!(
         wait,

@@ -38,7 +38,7 @@ use crate::{
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of heartbeats between checks that this member is not partitioned from the cluster.
 const HEARTBEATS_PER_QUORUM_CHECK: u32 = 4;
-/// Timeout for the partition check.
+/// Timeout for checking that this member can still reach a quorum of the cluster.
 const QUORUM_CHECK_TIMEOUT: Duration = Duration::from_millis(1500);
 /// Minimum interval between stack snapshots. Ten updates per second are enough for display.
 const MIN_SNAPSHOT_INTERVAL: Duration = Duration::from_millis(100);
@@ -50,7 +50,8 @@ const LARGE_REPLY_BYTES: usize = 64 * 1024;
 /// Number of stored events read per batch.
 const EVENT_BATCH_SIZE: usize = 500;
 
-/// An ordinal that sorts after every event of a log entry.
+/// An event's position is `(log index, ordinal within the entry)`. This ordinal marks the position
+/// after the entry's last event.
 const END_OF_ENTRY: u32 = u32::MAX;
 
 type EventPosition = (u64, u32);
@@ -89,10 +90,10 @@ impl WatchScope {
 /// A batch of stored events after the cursor, read from a consistent snapshot.
 struct EventBatch {
     events: Vec<Event>,
-    /// The names of all stacks in scope in that snapshot.
+    /// The names of the watched stacks, read from the same snapshot as the events.
     names: StackNames,
-    /// The last applied log index at the time the batch was read. `None` if more events up to that
-    /// index remain to be read.
+    /// If this batch brings the watch up to date, the last applied log index at the time of the
+    /// read. `None` if more stored events remain.
     complete_through: Option<u64>,
 }
 
@@ -162,8 +163,8 @@ pub(crate) async fn start(
             .replica
             .read_then(begins, |begins, rows| task.pruned(begins, rows))?;
         match task.cursor.0 {
-            // Index 0 means the oldest retained event, so history that is already pruned is not an
-            // error.
+            // A watch from index 0 asks for the oldest event that is still stored. Earlier pruning
+            // is therefore not an error.
             0 => task.pruned = pruned,
             _ => task.check_history(pruned)?,
         }
@@ -175,7 +176,7 @@ pub(crate) async fn start(
 /// The log indexes up to which the events of the watched stacks have been pruned.
 #[derive(Clone, Copy, Default)]
 struct PrunedHistory {
-    /// The log index from which the history of all watched stacks is retained, or 0 if none was
+    /// The log index from which no watched stack has lost events to pruning. 0 if nothing was
     /// pruned.
     starts_at: u64,
     /// The highest log index at which a stack was removed together with its history.
@@ -188,7 +189,8 @@ struct WatchTask {
     scope: WatchScope,
     /// Position of the last event that was sent.
     cursor: EventPosition,
-    /// The names of all stacks in scope that existed at the cursor or were created since.
+    /// The names of the watched stacks. Covers every stack that existed at the watch's current log
+    /// position or was created later.
     names: StackNames,
     /// Whether `names` contains deleted stacks.
     has_deleted_stacks: bool,
@@ -271,8 +273,8 @@ impl WatchTask {
         self.cursor = self.cursor.max((changes.index, END_OF_ENTRY));
         let is_deletion = |event: &Event| event.kind == EventKind::Deleted;
         if changes.events.iter().any(is_deletion) {
-            // Send progress now, so that a reconnecting client does not try to resume within the
-            // history that was just removed.
+            // Deleting a stack removes its events. Send the client the new cursor now, so that a
+            // reconnect does not try to resume among the removed events.
             self.send_progress().await?;
         }
         Ok(())
@@ -342,8 +344,10 @@ impl WatchTask {
         Ok(Some(events).filter(|events| is_complete && !events.is_empty()))
     }
 
-    /// Reads the next batch of stored events in order. When several stacks are watched, the batch
-    /// ends at the last position that was read for all of them.
+    /// Reads the next batch of stored events, in log order.
+    ///
+    /// Each watched stack is read separately, up to a size limit. To avoid gaps, the batch ends at
+    /// the earliest position where a stack hit that limit.
     ///
     /// # Errors
     ///
@@ -372,8 +376,8 @@ impl WatchTask {
                         complete_through,
                     });
                 }
-                // The stack was deleted and only its final event is retained, so the watch cannot
-                // continue without a gap.
+                // Deleting the stack removed all of its events except the last. End the watch with
+                // an error instead of skipping the missing events.
                 let text =
                     "the stack and its history were deleted before the watch received all events";
                 return Err(status(Code::OutOfRange, "history_gone", text));
@@ -419,9 +423,10 @@ impl WatchTask {
         })
     }
 
-    /// Checks that no unsent events have been pruned, either from a watched stack or by the removal
-    /// of a stack. A watch that starts at the oldest event ignores anything pruned before it
-    /// started.
+    /// Fails if events were removed before this watch could send them. Events are removed when a
+    /// stack's history is pruned or the stack is deleted.
+    ///
+    /// A watch that started at the oldest event ignores removals from before its start.
     fn check_history(&self, pruned: PrunedHistory) -> Result<(), Status> {
         let PrunedHistory {
             starts_at: before,
@@ -435,9 +440,8 @@ impl WatchTask {
                  index {after}"
             ));
         }
-        // The log entry at index `removed` deleted a stack's history, possibly including events of
-        // that same entry. The watch may therefore have missed events, unless its cursor is already
-        // past the whole entry.
+        // The log entry at index `removed` erased a stack's events, possibly including the entry's
+        // own events. Unless the watch is already past that entry, some events may be lost.
         if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
                 "the watch may have missed events: a stack and its history were removed at index \
@@ -564,13 +568,13 @@ impl WatchTask {
     }
 }
 
-/// Returns the highest log index at which the retained history of any of these stacks starts, or 0
-/// if no history was pruned.
+/// Returns the log index from which the events of all these stacks are still stored, or 0 if no
+/// events were pruned.
 fn history_start(state: &StateMachine, ids: &[StackId]) -> u64 {
     let begins = |id: &StackId| {
         let row = state.stack(*id)?.row;
-        // Ignore a stack that no longer owns its name. Such a stack was deleted, and a late action
-        // result has briefly restored its row. Deletions are detected separately.
+        // A late action result can briefly restore the row of a deleted stack, with `owns_name`
+        // unset. Ignore such a row, because deletions are detected separately.
         Some(row.events_from).filter(|from| row.owns_name && *from > id.0)
     };
     ids.iter().filter_map(begins).max().unwrap_or_default()

@@ -28,8 +28,8 @@ pub(super) struct Copies<'a> {
     storage: Storage,
     upload: Upload<'a>,
     manifest: Manifest,
-    /// The manifest of the upload in `apply/`. `None` if `apply/` is missing, belongs to another
-    /// stack, or the stack has left this host.
+    /// The list of uploaded files that are currently installed in `apply/`. `None` if `apply/` is
+    /// missing or belongs to another stack, or if the stack has moved to another host.
     previous: Option<Manifest>,
     /// The entries of `plan/` that were copied from the same path in `apply/`.
     inherited: Tree,
@@ -37,8 +37,8 @@ pub(super) struct Copies<'a> {
 }
 
 impl<'a> Copies<'a> {
-    /// Locks `plan/` and rebuilds it for `upload`. `pin` is `None` unless the stack's current
-    /// revision is pinned to this host.
+    /// Locks the `plan/` directory and rebuilds it from the files in `upload`. Pass `pin` only if
+    /// this host has the working directory of the stack's current revision.
     pub(super) fn prepare(
         storage: Storage,
         upload: Upload<'a>,

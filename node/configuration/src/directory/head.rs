@@ -1,15 +1,16 @@
-//! Stores the host and the upload of the working directory in a stack's head, the part of its
-//! declaration that is not a resource.
+//! Records which host has a stack's working directory, and which set of uploaded files belongs in
+//! that directory. Both are saved in the stack's *head*: its declaration without the resources.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
 
-/// Ties a revision to its working directory: the host that stores the directory, and the upload
-/// that the directory must contain.
+/// Records where a revision's actions must run, and with which files. `host` is the machine that
+/// has the stack's working directory.
 #[derive(Clone, Debug, Deserialize)]
 pub(crate) struct Pin {
     pub(crate) host: String,
-    /// The id of the upload that the revision's actions need.
+    /// Identifies the set of uploaded files that must be installed before this revision's actions
+    /// run.
     pub(crate) upload: String,
 }
 

@@ -44,9 +44,9 @@ pub(super) fn allow_passage(path: &Path, levels: usize, sandbox: &Sandbox) -> io
     Ok(())
 }
 
-/// Changes the owner of a copy to the sandbox's user, or to the member's user if the sandbox has
-/// none. The top directory changes last, so that the next call detects and resumes an interrupted
-/// transfer.
+/// Changes the owner of the directory tree `top` to the sandbox's Unix user, or to the member's
+/// user if the sandbox has none. `top` itself changes last, so that the next call can detect an
+/// interruption and finish the job.
 pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     let Some(directory) = tree::if_exists(File::open(top))? else {
         return Ok(());

@@ -1,4 +1,5 @@
-//! Updates and removes the working directories on this host, as their stacks change.
+//! Keeps the stacks' working directories on this host up to date, and removes those that are no
+//! longer needed.
 
 use std::fs::{self, File, TryLockError};
 use std::io;
@@ -64,9 +65,10 @@ impl WorkingDirectories {
         }
     }
 
-    /// Makes each namespace's current Unix user the owner of the namespace's working directories.
-    /// Drift checks need this after the user changes, because only plans and actions update the
-    /// owner themselves.
+    /// Changes the owner of every working directory to its namespace's current Unix user.
+    ///
+    /// When that user changes, plans and actions fix the owner themselves. Drift checks do not, so
+    /// they rely on this method.
     ///
     /// # Errors
     ///

@@ -207,8 +207,10 @@ impl Evaluation<'_> {
     }
 }
 
-/// Returns the value of each managed instance. An instance that awaits its deletion is left out,
-/// unless its whole block was removed, as in a destroy.
+/// Returns the value that expressions see for each managed resource instance.
+///
+/// An instance that is no longer declared is left out. The exception is a block that was removed
+/// entirely, as in a destroy: its instances stay visible.
 fn objects(
     stored: &Stored<'_>,
     providers: &dyn Providers,

@@ -97,8 +97,8 @@ pub(super) struct LazyProviders<'a> {
     pub(super) policy: &'a Policy,
     pub(super) reads: RefCell<&'a mut Reads>,
     pub(super) remote_states: &'a BTreeMap<String, String>,
-    /// Whether the values that are read must stay the same for the rest of the apply. Set when
-    /// evaluating a resource's arguments, but not a provider's.
+    /// Whether to pin each value that is read, so that the rest of the apply gets the same value.
+    /// True when evaluating a resource's arguments, and false for a provider's arguments.
     pub(super) pins: bool,
     pub(super) unconfigured: RefCell<BTreeMap<ProviderInstance, Value>>,
 }

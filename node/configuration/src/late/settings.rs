@@ -11,8 +11,9 @@ use anneal_hcl_value::{Type, json};
 use serde::{Deserialize, Serialize};
 use serde_json::Value as Json;
 
-/// The inputs of a plan that are needed to evaluate late inputs and are not stored elsewhere in the
-/// stack. **This format is persisted.**
+/// Settings saved from a plan, so that arguments such as ephemeral values can be evaluated later,
+/// during the apply. Holds only the settings that the stack does not store elsewhere. **This format
+/// is persisted.**
 #[derive(Deserialize, Serialize)]
 pub(crate) struct LateSettings {
     /// A random id for the apply. An apply that defers blocks needs several plans, which all share
@@ -73,11 +74,12 @@ impl LateSettings {
     }
 }
 
-/// Returns whether a new revision must store `LateSettings`, which are needed to evaluate arguments
-/// at call time.
+/// Returns whether the new revision needs `LateSettings`, that is, whether any argument is
+/// evaluated just before a provider call.
 ///
-/// Such arguments can occur in the new declaration, in definitions kept from the old revision (if
-/// `retains` is set), and in the earlier provider configurations of existing objects.
+/// Checks the new declaration, and the provider configurations with which existing objects were
+/// applied. If `retains` is set, some old definitions are kept, so the old declaration is checked
+/// too.
 pub(crate) fn is_needed(new: &ParameterValues, old: &ParameterValues, retains: bool) -> bool {
     new.contains_key(LATE_KEY)
         || (retains && old.contains_key(LATE_KEY))

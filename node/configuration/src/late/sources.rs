@@ -31,8 +31,8 @@ impl ModuleLoader for StoredLoader<'_> {
         Ok(sources.collect())
     }
 
-    /// Returns the secret for `variable` only if the plan used a secret too. A secret that was
-    /// added after the plan must not replace the variable's default.
+    /// Returns the namespace secret that sets `variable`, but only if the variable also came from a
+    /// secret at plan time. A secret added after the plan must not override the variable's default.
     fn secret(&self, variable: &str) -> Option<&str> {
         let was_planned = self.settings.secret_variables.contains(variable);
         namespace::secret(self.sandbox, variable).filter(|_| was_planned)

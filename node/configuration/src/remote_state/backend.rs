@@ -89,7 +89,8 @@ impl<'a> Backend<'a> {
         Ok(format!("{directory}/{}/{DEFAULT_FILE}", self.workspace))
     }
 
-    /// Returns the directory whose state the `local` backend reads, assuming the default layout.
+    /// Returns the directory of the configuration that owns this `local` state file. Assumes that
+    /// the file is at Terraform's default location for the workspace.
     pub(super) fn local_directory(&self) -> Option<PathBuf> {
         let depth = if self.workspace == DEFAULT_WORKSPACE {
             1

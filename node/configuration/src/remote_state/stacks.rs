@@ -22,7 +22,8 @@ use super::usage::Usage;
 use super::with_outputs;
 use crate::load;
 
-/// The value of `backend` that names a stack directly.
+/// The `backend` value with which a `terraform_remote_state` block refers to an Anneal stack by
+/// name.
 const ANNEAL: &str = "anneal";
 
 const NAME_THE_STACK: &str =
@@ -90,8 +91,8 @@ impl<'a> SourceStacks<'a> {
             },
         };
         self.mark_used(source, request)?;
-        // Omit sensitive outputs that the configuration does not use, because the data source's
-        // whole result may be stored.
+        // The data source's whole result may be persisted. Leave out sensitive outputs that the
+        // configuration never uses, so that they are not stored needlessly.
         let outputs = source.outputs().iter();
         let known = outputs.filter_map(|(name, output)| match output {
             SourceOutput::Known(output) if output.is_sensitive && !source.is_used(name) => None,
@@ -108,8 +109,9 @@ impl<'a> SourceStacks<'a> {
             return Ok(format!("{namespace}/{}", backend.required("stack")?));
         }
         let location = &self.configuration.location;
-        // A path built from `path.cwd` or `abspath` starts with the working directory. Replace that
-        // prefix with the configuration's own location, on which backend identities are based.
+        // A `local` backend is identified by a path based on the configuration's `location`. A path
+        // built from `path.cwd` or `abspath` starts with the member's working directory instead, so
+        // swap that prefix for `location`.
         let absolute = backend
             .local_path()
             .ok()
@@ -229,12 +231,12 @@ impl<'a> SourceStacks<'a> {
         digest.as_bytes().to_vec()
     }
 
-    /// Adds the stack's backend identity, and records of the outputs read from other stacks, to the
-    /// new parameter `values`. If either differs from the stored version, returns a note for the
-    /// plan, which then counts as a change.
+    /// Saves this stack's backend identity, and the outputs that it read from other stacks, in the
+    /// new revision's parameter `values`. If either has changed, returns a note for the user, and
+    /// the plan counts as having changes.
     ///
-    /// Set `retains` if the plan keeps some stored definitions. The old records that those
-    /// definitions used are then kept too.
+    /// Set `retains` if the plan keeps some stored definitions. The previously saved outputs are
+    /// then kept too, for those definitions to use.
     pub(crate) fn store(&self, values: &mut ParameterValues, retains: bool) -> Option<String> {
         let stored = self.request.stack.into_iter().flat_map(|it| &it.parameters);
         let stored = stored.filter(|(name, _)| is_record(name) || *name == BACKEND);
@@ -250,8 +252,8 @@ impl<'a> SourceStacks<'a> {
             records.extend(before.clone());
         }
         let backend = self.own_backend();
-        // Ignore `local` backends in the comparison. Their identity is a path, and applying from
-        // another clone of the directory must not count as a change.
+        // Do not report a changed `local` backend. Such a backend is identified by its path, which
+        // differs whenever the user applies from another clone of the directory.
         let is_remote = |identity: &&str| !identity.starts_with(LOCAL_PREFIX);
         let note = if records != before {
             Some(

@@ -69,8 +69,9 @@ impl Run<'_> {
         } = *session;
         let mut options = self.compile_options(session, plan, record);
         let mut compilation = self.declare(session, plan, &options)?;
-        // If the configuration reads files and has late inputs, pin the stack to this host. Late
-        // inputs are evaluated during the apply, and may read those files again.
+        // Unstored arguments, such as ephemeral values, are evaluated again during the apply. If
+        // the configuration reads files, those arguments may need them, so pin the stack to this
+        // host.
         if options.host.is_none()
             && self.directory.copies().is_some()
             && !self.configuration.destroy
@@ -124,8 +125,8 @@ impl Run<'_> {
             true => self.declare_destroy(session, plan, options)?,
             false => anneal_hcl_compile::compile(context, plan, options)?,
         };
-        // Mark the blocks as deferred in the plan and compile again, because deferring a block also
-        // postpones the deletions that must wait for it.
+        // The compiler deferred some blocks to a later plan. Deletions that wait for those blocks
+        // must be postponed too, so record the deferrals in the plan and compile again.
         if !compilation.deferred.is_empty() {
             for block in compilation.deferred.into_keys() {
                 plan.defer(block, DeferralReason::UnknownValue);
@@ -175,8 +176,8 @@ impl Run<'_> {
         let (host, directory) = match self.directory.copies() {
             None => (None, Some(apply_root.clone())),
             Some(_) if self.keeps_directory() => (pinned, session.stored.directory()),
-            // A stack that is already pinned to a host stays pinned, because deleting an object may
-            // need the working directory too.
+            // Once a stack is tied to a host's working directory, keep it there even if the new
+            // configuration uses no files. Deleting an old object may still need the directory.
             Some((_, top))
                 if pinned.is_some()
                     || pin::is_needed(config, plan, &self.files, plan_root, top) =>

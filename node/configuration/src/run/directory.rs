@@ -6,8 +6,8 @@ use super::Run;
 use super::changes::Changes;
 
 impl Run<'_> {
-    /// Returns whether to reuse the stack's working directory instead of staging the uploaded
-    /// files. A destroy reuses the directory, unless the directory was lost.
+    /// Returns whether the apply runs in the stack's existing working directory, ignoring the
+    /// uploaded files. Only a destroy does so, and only if that directory has not been lost.
     pub(super) fn keeps_directory(&self) -> bool {
         self.configuration.destroy && self.directory.lost_on().is_none()
     }

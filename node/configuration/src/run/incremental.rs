@@ -1,10 +1,11 @@
-//! Checks that the module interiors which a plan skips are still unchanged, and finds the interiors
-//! that the next plan can skip. An *interior* is the part of a child module that nothing outside
-//! that part depends on.
+//! Decides which parts of child modules an incremental plan can skip.
 //!
-//! An interior can be skipped once a plan has evaluated it without needing a provider for any of
-//! its instances. That result holds for as long as the interior's digest and its stored rows stay
-//! the same. The planner watches the rows, and this module compares the digests.
+//! The skippable part of a module is its *interior*: the blocks that nothing else depends on. An
+//! interior becomes skippable when a plan evaluates all of its instances without calling a
+//! provider.
+//!
+//! The interior stays skippable until its digest or its stored rows change. This module compares
+//! the digests, and the planner watches the rows.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -25,9 +26,9 @@ use crate::data_sources::Results;
 use crate::record::{Record, add};
 use crate::stored::managed_address;
 
-/// The cached result for an unchanged module interior, the part of a child module that nothing else
-/// depends on. A later plan may skip the interior if both digests still match, and then uses
-/// `contents` instead of evaluating the interior.
+/// Cached data that lets a later plan skip a module's interior: the blocks that nothing else
+/// depends on. If `digest` and `environment` still match, the plan uses `contents` instead of
+/// evaluating those blocks.
 struct Summary {
     address: ModuleInstance,
     digest: [u8; 32],
@@ -35,24 +36,27 @@ struct Summary {
     contents: Arc<Contents>,
 }
 
-/// The blocks and providers of a skippable part of a module. Stored apart from `Summary`, so that
-/// similar instances of the module can share one copy.
+/// The blocks and providers in a module's interior, the part that an incremental plan can skip.
+/// Separate from `Summary`, so that similar instances of the module can share this data.
 struct Contents {
-    /// Digest of the module interior's blocks and the dependency edges between them.
+    /// Digest of the blocks in the skippable part of the module, and of the dependencies between
+    /// them.
     shape: [u8; 32],
-    /// The resource blocks of the module interior that have at least one instance.
+    /// The resource blocks in the skippable part of the module, excluding blocks without instances.
     blocks: BTreeSet<ConfigResource>,
     providers: BTreeSet<ProviderInstance>,
     programs: Programs,
 }
 
-/// State that is carried over when an incremental plan has skipped too much and must be repeated.
+/// State passed from one attempt at an incremental plan to the next. Another attempt is needed when
+/// a skipped module turns out to be required.
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) data_sources: Results,
-    /// Some unchanged module instances must be planned anyway, because their dependencies affect
-    /// the order of deletions. One instance per `Contents::shape` is enough, and this set holds the
-    /// shapes that are already covered.
+    /// The module shapes (`Contents::shape`) for which an instance is already being planned.
+    ///
+    /// An unchanged module must still be planned if its dependencies affect the order of deletions.
+    /// Instances with the same shape have the same dependencies, so one of them is enough.
     represented: BTreeSet<[u8; 32]>,
 }
 
@@ -103,8 +107,11 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Returns the interiors that the plan has evaluated and found unchanged. Fails with a request
-    /// for another attempt if the plan may differ from a full plan. That attempt replays `reads`.
+    /// Checks that skipping modules did not affect the plan, and returns the modules that this plan
+    /// evaluated and found unchanged.
+    ///
+    /// If a full plan could give a different result, returns a `Retry`. The next attempt reuses the
+    /// data source results in `reads`.
     pub(super) fn check_interiors(
         &self,
         session: &Session<'_>,
@@ -131,9 +138,9 @@ impl<'a> Run<'a> {
         let (unchanged, mut needed): (Vec<_>, Vec<_>) =
             self.omitted_modules().partition(is_unchanged);
 
-        // An unchanged module interior must still be planned if its dependency edges affect the
-        // order of deletions. That order is computed per block, not per instance. Among interiors
-        // with the same blocks and edges (the same `shape`), planning one is therefore enough.
+        // A skipped module must be planned after all if its dependencies affect the order of
+        // deletions. The order is computed per block, not per instance. Module instances with the
+        // same `shape` have the same blocks and dependencies, so plan only one of them.
         let earlier = self.progress().map(|it| it.represented.clone());
         let mut represented = earlier.unwrap_or_default();
         let ordered = changes.filter(|_| !unchanged.is_empty());
@@ -171,9 +178,11 @@ impl<'a> Run<'a> {
         })
     }
 
-    /// Hashes the stack-wide inputs of a plan: the hidden provider parameters, the root path and
-    /// the uploaded paths. The compiler's per-module digest omits these inputs, so this hash must
-    /// also match before part of a module is skipped.
+    /// Hashes the plan inputs that all modules share: the hidden provider parameters, the root path
+    /// and the uploaded paths.
+    ///
+    /// A module's own digest does not cover these inputs. A module can be skipped only if both its
+    /// digest and this hash are unchanged.
     fn environment(&self, session: &Session<'_>, compiled: &Compiled) -> blake3::Hash {
         let mut hasher = blake3::Hasher::new();
         for parameters in [&session.stored.stack.parameters, &compiled.parameters] {
@@ -194,9 +203,9 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Returns whether the plan may skip unchanged parts of child modules. Moves, imports, deferred
-/// blocks and arguments evaluated at call time rule that out, because they may involve any instance
-/// of the stack.
+/// Returns whether this plan is simple enough to skip unchanged parts of child modules. The plan
+/// must have no moves, imports, deferred blocks or arguments evaluated at call time. Any of these
+/// could involve a skipped instance.
 fn is_regular(plan: &Plan, changes: &Changes) -> bool {
     let mut all = plan.resources.iter().chain(&plan.drift);
     all.all(|it| it.previous_address.is_none() && it.import_id.is_none())
@@ -218,7 +227,8 @@ fn read_by_outputs(stack: &StoredStack) -> BTreeMap<String, BTreeSet<String>> {
     blocks
 }
 
-/// Returns the blocks whose edges can affect the order of the plan's deletions.
+/// Returns the resource blocks whose dependencies can affect the order in which the plan deletes
+/// objects.
 fn ordered_blocks(stack: &StoredStack, changes: &Changes) -> BTreeSet<ConfigResource> {
     let names = changes.blocks.by_name.keys();
     let addresses = names.filter_map(|name| managed_address(name));

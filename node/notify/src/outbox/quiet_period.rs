@@ -45,8 +45,8 @@ pub(super) fn add(period: &mut StoredQuietPeriod, occurrence: &Occurrence) {
             .position(|summary| summary.event() == event)
     };
     let has = |event| position(event).is_some() || period.notified.contains(&(event as i32));
-    // Drop a "stuck" event if this period already reports a failure or a held action, which is the
-    // reason why the stack is stuck.
+    // Skip a "stuck" event if this quiet period already reports a failure or an action that awaits
+    // approval. That report already explains why the stack is stuck.
     if occurrence.reason == Message::Stuck.code()
         && (has(WebhookEvent::Failed) || has(WebhookEvent::Held))
     {
@@ -72,14 +72,14 @@ pub(super) fn add(period: &mut StoredQuietPeriod, occurrence: &Occurrence) {
     period.deferred.push(summary);
 }
 
-/// Removes and returns the summaries that are due.
+/// Takes the event summaries that this quiet period has held back, if they are now due to be sent.
 pub(super) fn release(period: &mut StoredQuietPeriod, now_ms: u64) -> Vec<StoredNotification> {
     let mut is_due = false;
     for summary in &period.deferred {
         if !period.notified.contains(&summary.event) {
-            // This event type is new in this period, so notify at once. Also forget that
-            // `Converged` was sent: after a new problem, the next `Converged` reports a recovery,
-            // and must not be delayed as a duplicate.
+            // The first event of each type in a quiet period is sent at once. A `Converged` event
+            // that follows a new problem reports a recovery, and must be sent at once too. Forget
+            // any earlier `Converged`, so that the next is not delayed as a repeat.
             period
                 .notified
                 .retain(|event| *event != WebhookEvent::Converged as i32);

@@ -17,9 +17,9 @@ use super::{
 };
 use crate::submit::{StackReader as _, SubmitError};
 
-/// Maximum number of instances and resources that a plan can list in its ordering steps or as
-/// skipped. The limit is needed because all of them are evaluated in a single log entry, and stored
-/// in the stack's database row.
+/// Maximum number of instances and resources that a plan may explicitly order or skip. The whole
+/// list is processed in a single log entry and stored in the stack's database row, so its size must
+/// be bounded.
 const MAX_ORDERED_ACTIONS: usize = 10_000;
 
 /// Maximum number of dependencies between the steps of a plan. The dependencies take space both in
@@ -61,9 +61,9 @@ pub(super) fn planned_actions(
                 actions.destroy.push(id)
             }
             InstanceAction::Replace { is_forced: true } => actions.taint.push(id),
-            // For a create-first replacement, request an update and approve destroying the object,
-            // so that the provider itself decides to replace it. The old object then stays usable
-            // if the create fails and the change is reverted.
+            // Do not force a create-before-destroy replacement. Instead, request an update and
+            // approve the deletion, so that the provider itself asks for the replacement. This
+            // keeps the old object usable if the create fails and the change is reverted.
             InstanceAction::Replace { .. } if creates_first => {
                 actions.destroy.push(id);
                 actions.update.push(id);
@@ -86,8 +86,9 @@ pub(super) fn planned_actions(
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
     };
     actions.restore = restored(replica, stack, plan, is_declared);
-    // Request the update explicitly for an instance whose deletion is cancelled. The newly declared
-    // definition may equal the definition that was last applied, and would then trigger no update.
+    // An instance's deletion may be cancelled because its resource is declared again. If the new
+    // definition equals the last applied definition, no update would start automatically. Request
+    // the planned update explicitly.
     let restored_updates = actions.restore.iter().filter(|id| redefined.contains(id));
     actions.update.extend(restored_updates);
     actions.skip = skipped(replica, stack, plan);
@@ -99,8 +100,8 @@ pub(super) fn planned_actions(
     Ok(actions)
 }
 
-/// Returns the instances whose unfinished deletion must be cancelled, because the plan assumes that
-/// their objects continue to exist.
+/// Returns the instances that are being deleted, although the new plan expects to keep their
+/// objects. These deletions must be cancelled.
 fn restored(
     replica: &Replica,
     stack: &StoredStack,
@@ -122,9 +123,11 @@ fn restored(
     used.filter(is_restorable).collect()
 }
 
-/// Returns the instances that the state machine must leave unchanged during a partial (for example,
-/// targeted) plan. These instances are outside the plan, but reference values that this plan or an
-/// earlier partial plan may change.
+/// Returns the instances that must not be updated because a partial plan, such as a targeted plan,
+/// leaves them out.
+///
+/// These instances reference values that this or an earlier partial plan may change. The state
+/// machine would otherwise update them automatically.
 fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> Vec<InstanceId> {
     if plan.retained.is_empty() {
         return Vec::new();
@@ -228,7 +231,8 @@ pub(super) fn check_unfinished_deletions_are_targeted(
     }
 }
 
-/// Rejects a difference that would delete a stateful object whose deletion the plan does not show.
+/// Guards against unreviewed data loss. Fails if `difference` would delete a stateful object, but
+/// the plan does not list that deletion.
 pub(super) fn check_deletions_are_planned(
     replica: &Replica,
     stack: &StoredStack,

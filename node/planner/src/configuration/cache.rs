@@ -29,7 +29,8 @@ const BLOCK_BYTES: usize = 128;
 /// module's prefix in the resource's name.
 const CHILD: &str = "module.";
 
-/// The unchanged module instances of each stack.
+/// Remembers each stack's Terraform module instances that had no changes, so that later plans can
+/// skip them.
 #[derive(Default)]
 pub(crate) struct ModuleCache {
     /// The stacks with their estimated sizes, most recently planned first.
@@ -37,7 +38,8 @@ pub(crate) struct ModuleCache {
     pub(super) mode: IncrementalPlans,
 }
 
-/// The unchanged module instances of a stack, by prefix.
+/// The module instances of a stack in which earlier plans found no changes. Keyed by name prefix,
+/// such as `module.a[0]/`.
 #[derive(Clone)]
 pub(super) struct CachedModules {
     stack: StackId,
@@ -50,11 +52,11 @@ pub(super) struct CachedModules {
 
 struct Entry {
     module: UnchangedModule,
-    /// The sorted ids of the module's instances. Used to detect deletions, because a deleted
-    /// instance can no longer be matched by name.
+    /// The sorted ids of the resource instances in this module. Deletions are detected by id,
+    /// because a deleted instance no longer has a name to match.
     ids: Vec<u64>,
-    /// Whether all of the module instance's own resources are cached as unchanged, instead of only
-    /// some blocks. Child modules are not considered.
+    /// Whether this cache entry covers every resource of the module instance, not counting child
+    /// modules. If false, only some blocks can be skipped.
     is_whole: bool,
 }
 
@@ -64,8 +66,8 @@ impl ModuleCache {
         Self { stacks, mode }
     }
 
-    /// Returns the cached modules of `stack` whose stored state has not been written since they
-    /// were cached. Must be called before the stack is read for the plan.
+    /// Returns the cache entries of `stack` that are still valid. Any write to a module's stored
+    /// state invalidates its entry. Call this before reading the stack for the plan.
     pub(super) fn get(&self, replica: &Replica, stack: StackId) -> CachedModules {
         let mut current = replica.read_at(|state, index| CachedModules {
             stack,

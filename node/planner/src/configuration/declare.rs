@@ -1,4 +1,5 @@
-//! Turns a planned configuration into a difference from the stored stack.
+//! Compares a planned Terraform configuration with the stored stack, and builds the `Difference` to
+//! commit.
 
 use std::{
     collections::{BTreeMap, BTreeSet, HashMap, HashSet},
@@ -116,8 +117,8 @@ impl Declarer<'_> {
             let reason = match planned.action {
                 InstanceAction::Forget => continue,
                 _ if !declared.contains(name) => "the configuration does not declare the resource",
-                // Reject an import that the same plan would replace. Replacements are approved by
-                // instance id, and the instance gets its id only when the import is committed.
+                // A plan cannot both import and replace an object. Approving the replacement needs
+                // the instance's id, which is assigned only when the import is committed.
                 InstanceAction::Replace { .. } => {
                     "the same plan would replace the object; import it with a configuration that \
                      matches the object, and change the configuration afterwards"
@@ -203,8 +204,8 @@ impl Declarer<'_> {
     }
 }
 
-/// Returns whether all objects use provider secrets that the current revision declares. If so, the
-/// secrets retained from earlier revisions are no longer needed.
+/// Returns whether the provider secrets kept from earlier revisions can be dropped. They can once
+/// the stack has converged and no object uses them.
 fn uses_only_declared_secrets(stack: &StoredStack) -> bool {
     let declared = stack.parameters.iter().filter(|(_, value)| !value.given);
     let declared: ParameterValues = declared

@@ -4,7 +4,7 @@ use anneal_policy::{Policy, Violation};
 use anneal_statemachine::{row::LeaseState, view::EngineView};
 use anneal_store::replica::Replica;
 
-/// Another host, on which a plan must run.
+/// A remote host that must compute a stack's plan instead of this member's host.
 #[derive(Clone, Debug)]
 pub struct PlanningHost {
     pub id: String,

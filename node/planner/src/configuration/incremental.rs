@@ -25,8 +25,8 @@ use crate::submit::{CurrentStack, PAGE, ReceivedSubmission, StackReader as _, Su
 /// The fourth is a spare.
 const MAX_ATTEMPTS: usize = 4;
 
-/// An incremental plan is used only if it skips at least this many instances. Smaller savings do
-/// not pay for the extra attempts, each of which configures the providers again.
+/// Minimum number of instances that an incremental plan must skip to be worthwhile. Incremental
+/// planning can take several attempts, and each attempt configures the providers again.
 const MIN_OMITTED_INSTANCES: usize = 500;
 
 impl ConfigurationSources<'_> {

@@ -36,7 +36,7 @@ pub trait ConfigurationPlanner: Send + Sync {
 
 /// The inputs of a plan.
 pub struct ConfigurationRequest<'a> {
-    /// The request header, in which `configuration` is set.
+    /// The header of the submission. Its `configuration` field is always set.
     pub header: &'a v1::SubmitHeader,
     pub files: &'a Files,
     /// A Terraform state file whose objects are imported.
@@ -52,7 +52,8 @@ pub struct ConfigurationRequest<'a> {
     pub limits: &'a Limits,
     pub policy: &'a Policy,
     pub sandbox: &'a Sandbox,
-    /// If set, the plan reports its [`ConfigurationPlan::unchanged_modules`].
+    /// Enables incremental planning, which skips unchanged modules. The plan then also fills in
+    /// [`ConfigurationPlan::unchanged_modules`] for the next plan.
     pub incremental: Option<Incremental<'a>>,
     /// The record of an earlier plan. If set, this plan reuses that plan's timestamp, random values
     /// and data source results.
@@ -84,12 +85,13 @@ pub struct Incremental<'a> {
 /// and no other resource depends on them.
 #[derive(Debug)]
 pub struct UnchangedModule {
-    /// The module's prefix in resource names, such as `module.a[0]/`. `blocks` lists the unchanged
-    /// blocks under this prefix, such as `b.c`. See [`split_name`].
+    /// The prefix that all resource names in this module share, such as `module.a[0]/`. The names
+    /// in `blocks` are relative to this prefix, such as `aws_instance.web`. See [`split_name`].
     pub prefix: String,
     pub blocks: Arc<BTreeSet<String>>,
     pub instances: usize,
-    /// The data with which the planner decides whether the resources are still unchanged.
+    /// Opaque data for the `ConfigurationPlanner`, which uses it in a later plan to check that the
+    /// module is still unchanged.
     pub summary: Box<dyn Any + Send + Sync>,
 }
 
@@ -122,7 +124,8 @@ impl<T> Attempt<T> {
     }
 }
 
-/// A request to plan again with fewer omitted modules.
+/// Returned when an incremental plan has skipped modules that it needs. The caller must plan again
+/// with those modules included.
 pub struct Retry {
     /// The skipped modules that the next attempt must plan, identified by their name prefixes.
     pub needed: Vec<String>,
@@ -147,7 +150,8 @@ pub struct StoredStack {
     pub revision: u64,
     pub is_deleting: bool,
     pub is_converged: bool,
-    /// Whether `declared` and `instances` lack the [`Incremental::omitted`] resources.
+    /// Whether the stack was only partly loaded, for an incremental plan. If so, `declared` and
+    /// `instances` leave out the resources in [`Incremental::omitted`].
     pub is_partial: bool,
     /// When drift detection last read all objects, in milliseconds since the Unix epoch. `None` if
     /// that result is missing or older than the stack's drift check interval allows.
@@ -163,14 +167,15 @@ pub struct StoredStack {
     pub instances: Vec<StoredInstance>,
 }
 
-/// An instance that may have an object.
+/// A stored resource instance whose object exists, or may exist, in the external system.
 #[derive(Clone, Debug, Default)]
 pub struct StoredInstance {
     /// The name of the instance's resource.
     pub name: String,
     pub id: u64,
     pub type_name: String,
-    /// The text of the resource's fragment. Empty if the resource has been removed.
+    /// The part of the stack's stored source that belongs to this resource. Empty if the resource
+    /// has been removed.
     pub fragment: String,
     /// The body of the definition that was last applied.
     pub body: Bytes,
@@ -187,8 +192,8 @@ pub struct StoredInstance {
     pub is_tainted: bool,
     /// Whether an earlier revision has removed the resource or is replacing the object.
     pub awaits_deletion: bool,
-    /// Whether a call to delete the object has an unknown outcome. A plan cannot cancel such a
-    /// deletion and keep the object.
+    /// Whether a delete call was sent, but its outcome is unknown. The object may already be gone,
+    /// so a plan cannot cancel the deletion.
     pub is_deletion_unknown: bool,
     /// Whether the instance matches its definition, and no action is pending or running.
     pub is_settled: bool,
@@ -213,19 +218,20 @@ pub struct ConfigurationPlan {
     /// The instances that have an action, have moved or have drifted.
     pub instances: Vec<PlannedInstance>,
     pub blocks: BlockGraph,
-    /// The modules in which this plan found no changes. The next plan can skip such a module,
-    /// provided that its stored definitions also equal the newly compiled definitions.
+    /// The modules in which this plan found no changes. These are candidates for the next plan to
+    /// skip. A module qualifies only if its stored definitions also match the newly compiled
+    /// definitions.
     pub unchanged_modules: Vec<UnchangedModule>,
-    /// Set if the stack's working directory was lost. Names the host on which applying the plan
-    /// recreates the directory.
+    /// The host on which the apply will recreate the stack's working directory. `None` unless the
+    /// directory was lost.
     pub new_host: Option<String>,
     /// The plan's summary. Only the action counts, `plan_id`, `has_changes`, `deferred`,
     /// `refreshed` and the warnings are filled in.
     pub summary: v1::PreviewSummary,
-    /// The text or the JSON of a preview.
+    /// The plan as rendered for a preview, in text or JSON format.
     pub document: Vec<u8>,
-    /// The reviewed actions and the results of data sources, for [`Purpose::Apply`]. Empty if
-    /// the preview cannot be applied.
+    /// The planned actions and data source results, encoded. Passed back in [`Purpose::Apply`], so
+    /// that the apply can be checked against the preview. Empty if the preview cannot be applied.
     pub record: Vec<u8>,
 }
 

@@ -28,8 +28,8 @@ pub(super) struct Block {
     pub(super) replaced: Vec<InstanceId>,
     /// The instances that are deleted without a replacement.
     pub(super) removed: Vec<InstanceId>,
-    /// The replaced instances that have `create_first`, and are therefore deleted last.
-    /// `removed_last` holds such instances that get no replacement.
+    /// Instances that are deleted after their replacement is created (`create_first`).
+    /// `removed_last` holds the `create_first` instances that are deleted without a replacement.
     pub(super) replaced_last: Vec<InstanceId>,
     pub(super) removed_last: Vec<InstanceId>,
     /// Whether any stored resource of the block stays declared.
@@ -55,27 +55,30 @@ enum Phase {
 /// dependents come before their dependencies.
 type StepKey = (Phase, usize);
 
-/// A summary of the actions on a block's direct and indirect dependencies.
+/// Summarizes how the plan affects a block's direct and indirect dependencies. Used to decide when
+/// the block's own deletions must run.
 #[derive(Clone, Default)]
 struct Upstream {
-    /// Whether an action on a dependency must wait for this block's deletions, and needs an
-    /// explicit step to do so because the dependencies between instances do not enforce that order.
+    /// Whether this block's deletions need an explicit ordering step. True if an action on a
+    /// dependency must wait for them, and the dependencies between instances would not enforce
+    /// that.
     awaits_deletions: bool,
     has_replacement: bool,
     has_deletion: bool,
     has_late_deletion: bool,
-    /// The `Apply` steps of the block's dependencies. Includes only the first such step along each
-    /// dependency chain.
+    /// The `Apply` steps of the block's nearest dependencies. If a dependency has no such step, its
+    /// own dependencies are used instead.
     applies: BTreeSet<StepKey>,
 }
 
-/// The steps of a block's direct and indirect dependents, for which the block's own steps may have
-/// to wait. Omits steps that a listed step already waits for.
+/// The steps that a block may have to wait for, collected from its direct and indirect dependents.
+/// If step A waits for step B, only A is listed.
 #[derive(Clone, Default)]
 struct Downstream {
     first_deletions: BTreeSet<StepKey>,
-    /// The dependents' steps of all phases. Collected only if this block or a transitive dependency
-    /// deletes an instance with `create_first`, because only such a deletion waits for them.
+    /// All steps of the block's dependents. Only a `create_first` deletion waits for all of them.
+    /// The set is therefore filled only if this block or a transitive dependency has such a
+    /// deletion.
     all: BTreeSet<StepKey>,
 }
 
@@ -90,8 +93,8 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
         let dependencies = std::mem::take(&mut block.dependencies);
         let mut waits = std::mem::take(&mut downstream[rank]);
         for (phase, actions, after) in block_steps(block, &upstream[rank], &waits) {
-            // Waiting for this step implies waiting for the steps that it waits for. Replace those
-            // steps with this step, to keep the lists short.
+            // `waits` lists the steps that later blocks must wait for. Remove the entries that this
+            // step already waits for, because waiting for this step covers them.
             match phase {
                 Phase::DeleteFirst => waits.first_deletions = [(phase, rank)].into(),
                 Phase::DeleteLast => waits.all.retain(|(_, other)| *other == rank),
@@ -125,8 +128,9 @@ fn block_steps(
     if upstream.awaits_deletions {
         first.append(&mut block.removed);
     }
-    // A dependency is deleted before its replacement is created. This block's removed objects must
-    // be gone by then, so delete them early despite `create_first`.
+    // Removed objects with `create_first` are normally deleted last. Here, however, a dependency is
+    // deleted before its replacement is created. These objects must be gone by then, so delete them
+    // first.
     if upstream.has_replacement {
         first.append(&mut block.removed_last);
     }
@@ -158,9 +162,9 @@ fn summarize_upstream(blocks: &[Block]) -> Vec<Upstream> {
         let mut own = Upstream::default();
         for dependency in &block.dependencies {
             let (direct, beyond) = (&blocks[*dependency], &all[*dependency]);
-            // A dependency that stays declared stops delaying the deletion of its own former
-            // dependencies as soon as it settles. Those deletions must therefore wait for this
-            // block's deletions through an explicit step.
+            // Suppose that this block depends on B, and B used to depend on C. B stays declared,
+            // and C is being deleted. Once B settles, B no longer delays the deletion of C. An
+            // explicit step must therefore make C wait for this block's deletions.
             own.awaits_deletions |= beyond.awaits_deletions
                 || !direct.applied.is_empty()
                 || (direct.is_kept && beyond.has_deletion);
@@ -214,8 +218,9 @@ fn number(steps: BTreeMap<StepKey, (StepActions, BTreeSet<StepKey>)>) -> Vec<Pla
     let awaited: BTreeSet<StepKey> = awaited.copied().collect();
     let mut steps = Vec::from_iter(steps);
     steps.retain(|(key, (_, after))| !after.is_empty() || awaited.contains(key));
-    // Sort by phase, and within a phase put dependents first. The state machine requires `Remove`
-    // and `DeleteLast` steps to be sorted as a single phase.
+    // Sort by phase, then put dependents before their dependencies. `min` gives `DeleteLast` the
+    // same sort key as `Remove`, because the state machine expects both kinds of steps in one
+    // sequence.
     steps.sort_by_key(|((phase, rank), _)| ((*phase).min(Phase::Remove), *rank));
     let positions: BTreeMap<StepKey, u32> = steps.iter().map(|(key, _)| *key).zip(0..).collect();
     let steps = steps.into_iter().map(|(_, (actions, after))| PlannedStep {

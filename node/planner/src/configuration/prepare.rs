@@ -33,12 +33,14 @@ use crate::{
     },
 };
 
-/// A plan can skip refreshing objects if the last complete drift check is at most this many check
-/// intervals old. A check's age counts from its start, so the age can reach two intervals before
-/// the next check completes.
+/// Maximum age of a drift check, in check intervals, for a plan to rely on the check instead of
+/// refreshing objects.
+///
+/// Age is measured from the start of a check. The latest complete check can therefore be two
+/// intervals old by the time the next check completes.
 const FRESH_INTERVALS: u64 = 2;
 
-/// The components from which a configuration is planned.
+/// The member's services and state that are needed to plan a Terraform configuration.
 pub(crate) struct ConfigurationSources<'a> {
     pub(crate) planner: &'a dyn ConfigurationPlanner,
     pub(crate) compiler: &'a Compiler,
@@ -60,7 +62,7 @@ pub(super) struct Job<'a> {
     pub(super) repeats: Option<&'a [u8]>,
 }
 
-/// A plan, and the change that applies the plan.
+/// The plan of a Terraform configuration, with the stack change to commit if the plan is applied.
 pub(crate) struct PreparedConfiguration {
     /// The plan. Its compiled resources have been moved out to build the change.
     pub(crate) plan: ConfigurationPlan,
@@ -130,7 +132,7 @@ impl ConfigurationSources<'_> {
         })
     }
 
-    /// Derives the change that applies `plan`.
+    /// Converts `plan` to the stack change that is committed if the plan is applied.
     fn finish(
         &self,
         job: &Job<'_>,
@@ -141,8 +143,8 @@ impl ConfigurationSources<'_> {
         let (replica, header, base) = (self.replica, &job.received.header, job.base.clone());
         plan.summary.base_revision = stack.map_or(0, |stack| stack.revision);
         if plan.record.is_empty() {
-            // An empty record marks a plan that can be previewed but not applied, so no change is
-            // built.
+            // An apply is verified against `plan.record`. A plan without a record can only be
+            // displayed, so build no change.
             return match job.purpose {
                 Purpose::Preview => Ok(PreparedConfiguration {
                     plan,
@@ -180,7 +182,8 @@ impl ConfigurationSources<'_> {
         })
     }
 
-    /// Returns `None` for a new stack.
+    /// Reads the stored stack for `job`, without the modules in `omitted`. Returns `None` for a new
+    /// stack.
     pub(super) fn read_stack(
         &self,
         job: &Job<'_>,

@@ -104,14 +104,15 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
         .into_iter()
         .chain(state.deposed(resource.id));
     let existing: Vec<_> = all.filter(|it| it.row.may_exist()).collect();
-    // Find the newest old instance that can be restored. Until its replacement exists, the engine
-    // can make a deposed instance current again.
+    // If a replacement has not been created yet, the engine can go back to the instance that was
+    // being replaced. Find the newest instance for which that is possible.
     let restorable = || {
         let mut existing = existing.iter();
         existing.rfind(|it| it.row.is_restorable() || it.row.is_restorable_by_plan())
     };
-    // An instance that is being deleted before its replacement is created remains current in the
-    // state machine. List it as deposed anyway, because it too only awaits deletion.
+    // In a delete-before-create replacement, the state machine keeps the old instance as the
+    // current instance during its deletion. Report that instance as deposed (replaced and awaiting
+    // deletion) anyway.
     let is_replaced = |row: &InstanceRow| {
         row.delete_begun
             && row.drift == Some(ReportedDrift::Replaced)
@@ -130,8 +131,9 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
             id: view.id.0,
             type_name: state.definition(row.definition)?.0.to_string(),
             is_deposed,
-            // Also report an object whose deletion has begun as tainted, so that the plan replaces
-            // it. The exception is a deletion that has failed, which the plan can still cancel.
+            // An object whose deletion has begun must be replaced, so report it as tainted. This
+            // does not apply if the deletion has failed, because the plan can then cancel the
+            // deletion.
             is_tainted: row.tainted
                 || row.consent.failed_create
                 || is_marked

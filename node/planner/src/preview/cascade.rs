@@ -83,8 +83,8 @@ fn plan_dependents(
     }))
 }
 
-/// Plans a resource's unsettled dependencies before the resource itself, because other changes may
-/// be in progress at the same time.
+/// Predicts whether a resource will be replaced. Its dependencies may have changes in progress too,
+/// so those dependencies are planned first.
 struct CascadePlanner<'a> {
     planner: Planner<'a>,
     stack: StackId,
@@ -120,12 +120,12 @@ impl CascadePlanner<'_> {
     }
 }
 
-/// Returns the unsettled dependencies of the resource `name`.
+/// Returns the dependencies of the resource `name` that have not reached their desired state.
 ///
 /// # Errors
 ///
-/// Returns an error if the state of a dependency is unknown. The planner would otherwise treat that
-/// dependency's values as changed, even though they may stay the same.
+/// Fails if the state of a dependency is unknown. Planning would have to assume that its values
+/// change, which may be wrong.
 fn unsettled_dependencies(
     state: &StateMachine,
     stack: StackId,

@@ -18,9 +18,10 @@ const MASK: &str = "******";
 /// response, so properties beyond this limit are listed without their values.
 pub(super) const MAX_VALUES_BYTES: usize = 24 << 20;
 
-/// Locations of the secrets in a resource's properties, as JSON pointers. If either the old or the
-/// new value is secret, both are masked, because this change may be the one that marks the
-/// parameter as hidden.
+/// Locations of the secrets in a resource's properties, as JSON pointers.
+///
+/// If either the old or the new value is secret, both are masked. Otherwise, a change that marks a
+/// parameter as hidden would reveal the secret as the old value.
 pub(super) struct SecretMask<'a> {
     pub(super) pointers: BTreeSet<String>,
     pub(super) schema: Option<&'a TypeSchema>,
@@ -104,13 +105,13 @@ pub(super) fn property_changes(
     changes
 }
 
-/// Returns the change that repairs a drifted value.
+/// Describes a drift repair as a property change, from the actual value to the desired value.
 pub(super) fn drift_change(difference: &MaskedDifference) -> v1::PropertyChange {
     let hidden = difference.is_hidden();
     let json = |text: &str| match serde_json::from_str::<Json>(text) {
         _ if hidden => Json::from(MASK).to_string(),
         Ok(_) => text.to_owned(),
-        // Long values are truncated.
+        // A long value has been truncated and is no longer valid JSON. Show it as a string.
         Err(_) => Json::from(text).to_string(),
     };
     v1::PropertyChange {

@@ -14,7 +14,7 @@ use super::{
     read_call::resolve_config,
 };
 
-/// How the planned changes affect the public provider configuration of an existing object.
+/// Describes how a plan changes the non-secret provider settings of an existing object.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct ConfigChange {
     /// Whether a provider setting that references other resources may get a new value. A new value
@@ -127,8 +127,9 @@ impl Planner<'_> {
         let stored = self.config_sources(Some(instance), None).public(&applied);
         let sources = self.config_sources(Some(instance), Some(&updated));
         let moves = sources.public(&applied).is_ok_and(|before| {
-            // If the same expressions gave a known location before and an unknown location now,
-            // they must read from an object that is yet to be created. Treat that as a move.
+            // The provider's expressions are unchanged, yet the location that they produce has
+            // become unknown. They must therefore refer to an object that is about to be created.
+            // Assume that the location changes.
             let has_new_source = applied.computed() == declared.computed()
                 && before.is_location_known()
                 && !now.is_location_known();

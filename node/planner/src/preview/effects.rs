@@ -1,6 +1,7 @@
-//! Collects the data to commit when a plan is applied: approvals for the plan's destructive
-//! actions, and the drift that planning observed. The planned repairs start only once that drift is
-//! committed.
+//! Collects the extra data that is committed when a plan is applied.
+//!
+//! Approvals allow the plan's destructive actions to run. Drift found during planning is committed
+//! too, because a repair starts only after its drift is recorded.
 
 use anneal_statemachine::{
     StateMachine,
@@ -19,18 +20,21 @@ pub(crate) struct PlanEffects {
     /// repairing drift. Resources that are removed from the template are not listed, because
     /// removing a resource already authorizes its deletion.
     pub(crate) approval: Approval,
-    /// Obsolete instances whose deletion was approved earlier. A new plan must approve these
-    /// deletions again. The instances are not hashed into the plan id, because the list shrinks
-    /// while the stack converges.
+    /// Instances that still await a deletion that an earlier plan approved. The new plan must renew
+    /// that approval.
+    ///
+    /// This list shrinks as the deletions finish, so it is left out of the plan id.
     pub(crate) renewed: Vec<InstanceId>,
     /// Instances to replace at the operator's request.
     pub(crate) replace: Vec<InstanceId>,
-    /// Drift observations to commit before the change, for objects that the change does not
-    /// otherwise affect. If they were committed later, the stack could converge in between, and the
-    /// approvals would expire before the repairs start.
+    /// Drift found during planning that must be recorded before the change is committed. Covers
+    /// objects that need only a repair.
+    ///
+    /// Approvals expire when the stack converges. If this drift were recorded later, the stack
+    /// could converge first, and the repairs would lose their approvals.
     pub(crate) observed_before: Vec<ObserveItem>,
-    /// Drift observations to commit after the change. If committed earlier, they could start a
-    /// repair under the previous definition or drift policy.
+    /// Drift found during planning that must be recorded after the change is committed. Recording
+    /// it earlier could start a repair that uses the old definition or drift policy.
     pub(crate) observed_after: Vec<ObserveItem>,
 }
 
@@ -48,8 +52,9 @@ struct ExistingInstance {
 }
 
 impl Planner<'_> {
-    /// Collects the effects of the planned changes, and records on each change whether the object
-    /// is stateful and how many replaced instances are deleted.
+    /// Collects the approvals and drift observations to commit if the plan is applied. Also updates
+    /// each planned change with whether its object is stateful, and how many replaced instances are
+    /// deleted.
     pub(super) fn collect_effects(&mut self) -> PlanEffects {
         let mut effects = PlanEffects::default();
         let mut planned = std::mem::take(&mut self.planned);
@@ -146,8 +151,9 @@ impl Planner<'_> {
     }
 }
 
-/// Returns whether the instance is stateful once the resource has the `declared` definition. Errs
-/// towards `true`, because an unnecessary approval is harmless.
+/// Returns whether the instance counts as stateful under its new definition `declared`, so that
+/// deleting the instance needs approval. Errs towards `true`, because an unnecessary approval is
+/// harmless.
 fn is_stateful(
     state: &StateMachine,
     instance: InstanceView<'_>,

@@ -81,7 +81,8 @@ struct ResourceDeclaration {
     /// Compiled definition, or `None` if the resource has no definition of its own.
     body: Option<Bytes>,
     requires: Vec<String>,
-    /// Whether the resource is a nested template or group that no condition disables.
+    /// Whether the resource contains other resources. True for a nested template or group, unless
+    /// its condition is false.
     nests: bool,
     /// The action to report if the resource is a nested stack. The planner computes actions only
     /// for the resources inside a nested stack.
@@ -97,9 +98,11 @@ impl PreviewDetails {
         }
     }
 
-    /// Adds the details to the planned resources, and returns them sorted by name.
+    /// Extends `planned` with the details that Heat clients expect: nested stacks, all property
+    /// values, and dependencies. Returns the resources sorted by name.
     ///
     /// # Errors
+    ///
     /// Returns an error if storage cannot be read.
     pub(super) fn complete(
         self,

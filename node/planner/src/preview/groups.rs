@@ -14,10 +14,12 @@ use super::{
 };
 
 impl Planner<'_> {
-    /// Returns whether the contents of the group or template at `path` may still change after
-    /// apply. That is the case if the properties that determine the contents are unknown, or differ
-    /// from the values used for this compilation. `path` must have a resolver, the generated
-    /// resource that evaluates these properties.
+    /// Returns whether the members of the group or nested template at `path` are known only after
+    /// apply.
+    ///
+    /// `path` must have a *resolver*: a generated resource that evaluates properties such as
+    /// `count`. The result is true if the resolver's planned value is unknown, or differs from the
+    /// value used for compilation.
     fn is_unknown(&self, path: &str) -> bool {
         let resolver = format!("{path}{RESOLVER_SUFFIX}");
         let Some(known) = PlannedValues::new(self).attribute(&resolver, RESOLVED_ATTRIBUTE) else {
@@ -29,8 +31,8 @@ impl Planner<'_> {
         store_resolved(&mut used, &resolver, known.value)
     }
 
-    /// Marks the outputs of a group or nested template as "known after apply" if its set of members
-    /// is not known yet.
+    /// Handles a group or nested template whose members are not known yet, by marking its outputs
+    /// as "known after apply".
     pub(super) fn plan_unknown_group(
         &self,
         name: &Text,
@@ -61,8 +63,8 @@ impl Planner<'_> {
             .map(str::to_owned)
             .collect();
         for path in &unknown {
-            // In a nested template, the unknown value feeds conditions. Besides removing resources,
-            // these conditions can change the properties of the resources that remain.
+            // If `path` is a nested template, its conditions depend on the unknown value.
+            // Conditions can change properties as well as remove resources.
             let is_template = !is_group(&self.parameters, path);
             let prefix = format!("{path}/");
             let inside = self.planned.range(Text::from(prefix.as_str())..);

@@ -8,7 +8,7 @@ use anneal_statemachine::command::{DeletionPolicy, Policy, StackOptions, TypeTra
 
 use crate::submit::{PreparedChange, StackReader, error::list_names};
 
-/// The settings that guard the objects of one resource.
+/// The resource, type and stack settings that protect a resource's objects from deletion.
 struct Guards<'a> {
     policy: &'a Policy,
     traits: TypeTraits,
@@ -49,8 +49,8 @@ pub(super) fn warnings(stored: &dyn StackReader, prepared: &PreparedChange) -> V
         };
         let after = Guards {
             policy: &definition.policy,
-            // Use the old type's traits on both sides. A change of type needs no warning here,
-            // because the plan already shows a replacement.
+            // Use the old type's traits for both `before` and `after`, so that a change of type
+            // causes no warning. The plan already shows such a change as a replacement.
             traits: desired.traits,
             options: new_options,
         };

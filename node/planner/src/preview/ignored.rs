@@ -1,4 +1,5 @@
-//! Applies `ignore_changes` to a planned update, in the same steps as an engine does.
+//! Applies `ignore_changes` to a planned update. Mirrors the steps that an engine takes during the
+//! real update.
 
 use anneal_definition::PartlyEvaluated;
 use anneal_provider::{AcceptRequest, Accepted, Prior, is_hosted};
@@ -35,8 +36,8 @@ impl Planner<'_> {
         Ok(after)
     }
 
-    /// Returns whether an engine skips the provider call for a new definition that changes only
-    /// ignored properties.
+    /// Given an update that changes only ignored properties, returns whether the engine will skip
+    /// the provider call. The call is still needed if the provider configuration has changed.
     pub(super) fn skips_ignored_update(
         &self,
         definition: &Definition,

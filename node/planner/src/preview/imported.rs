@@ -47,7 +47,7 @@ impl Planner<'_> {
     pub(super) fn read_imports(&self, with_state: Vec<(Text, ExistingObject)>) -> ImportedObjects {
         let reads = with_state.into_iter().filter_map(|(name, object)| {
             let definition = self.declared(&name)?;
-            // A resource without an external object has nothing to read.
+            // Skip types with a derived id, because they have no external object to read.
             if definition.traits.derived_id {
                 return None;
             }
@@ -73,9 +73,10 @@ impl Planner<'_> {
         Handle::current().block_on(reads.collect())
     }
 
-    /// Returns whether another resource already manages the object to import. Always false if the
-    /// id has a disambiguation suffix, because a suffix is added only to an object that differs
-    /// from the other objects with that id.
+    /// Returns whether another resource already manages the object to import.
+    ///
+    /// When distinct objects share an id, a suffix is added to tell them apart. An id with a suffix
+    /// is thus known to name a different object, and the result is `false`.
     pub(super) fn is_owned(&self, definition: &Definition, object: &ExistingObject) -> bool {
         let (type_name, realm) = (&definition.type_name, definition.traits.realm);
         let id = &object.physical_id;
@@ -149,8 +150,8 @@ impl Planner<'_> {
             let names = paths.iter().filter_map(PropertyPath::top);
             names.map(str::to_owned).collect()
         };
-        // Match the engine, which does not replace an imported object if `ignore_changes` covers
-        // every property that would force the replacement.
+        // Drop the replacement if `ignore_changes` covers every property that forces it. The engine
+        // does the same for an imported object.
         let ignored = ignored_paths(Some(&definition.policy));
         let action = match action {
             PlannedAction::Replace { because }

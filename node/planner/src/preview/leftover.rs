@@ -36,22 +36,23 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_SEARCH_TARGETS: usize = 10_000;
 const SEARCH_TIMED_OUT: &str = "the search timed out";
 
-/// The resources to search for, and the results that are known before the search.
+/// A pending search for objects that a lost cluster left behind. `targets` lists the resources to
+/// search for. `results` starts with the outcomes that are known without searching.
 #[derive(Default)]
 pub(crate) struct LeftoverSearch {
     targets: Vec<SearchTarget>,
     results: LeftoverResults,
 }
 
-/// Results of a search for leftover objects, by resource name.
+/// Results of a search for objects that a lost cluster left behind, by resource name.
 #[derive(Default)]
 pub struct LeftoverResults {
     /// Physical ids of the objects that were found.
     pub physical_ids: HashMap<String, String>,
     /// Resources whose search was inconclusive, with the reason.
     pub inconclusive: HashMap<String, String>,
-    /// Resources that may have a leftover object even though the search found none, with the
-    /// reason.
+    /// Resources for which the search found nothing, but could have missed an object. Creating them
+    /// may produce a duplicate. Each value explains why.
     pub may_duplicate: HashMap<String, String>,
     /// Resources of an existing stack that will be created without first checking whether a lost
     /// cluster left an object behind.
@@ -72,10 +73,12 @@ struct SearchTarget {
 }
 
 impl LeftoverSearch {
-    /// Prepares a search for the resources in `difference` that adopt leftover objects. Properties
-    /// are evaluated as far as `values` allows.
+    /// Prepares a search for objects that a lost cluster left behind. Covers the resources that
+    /// `difference` marks to adopt such objects. `values` resolves the references in their
+    /// properties, where known.
     ///
     /// # Errors
+    ///
     /// Returns an error if the compiled definitions or parameters cannot be decoded.
     pub(super) fn for_change(
         evaluator: &dyn Evaluator,
@@ -123,8 +126,9 @@ impl LeftoverSearch {
         Ok(search)
     }
 
-    /// Prepares a search for objects that a lost cluster left behind. Covers the declared resources
-    /// of `stack` that would adopt such objects when this cluster is resumed.
+    /// Prepares a search for objects that a lost cluster left behind. While this cluster is paused,
+    /// some resources of `stack` may be waiting to adopt such objects. The search covers those
+    /// resources.
     pub(crate) fn for_stack(
         evaluator: &dyn Evaluator,
         registry: &Registry,
@@ -263,7 +267,8 @@ fn own_host(replica: &Replica) -> Option<Text> {
     replica.read(|state| Some(state.engine(replica.member_id())?.row.host.clone()))
 }
 
-/// Name, definition digest and host of a resource that is waiting to adopt an object.
+/// A resource that is waiting to adopt an object left behind by a lost cluster, as `(name,
+/// definition digest, host)`.
 type PendingAdoption = (Text, Digest, Option<Text>);
 
 /// Scans the page of resources that follows `after`.
@@ -335,8 +340,8 @@ impl SearchTarget {
         }))
     }
 
-    /// Records the resource's host. Objects that are not host-bound can be searched for from any
-    /// member.
+    /// Sets `remote_host` if the object is tied to a `host` other than this member's `own` host.
+    /// Any member can search for an object that is not tied to a host.
     fn with_host(mut self, host: Option<&Text>, own: Option<&Text>) -> Self {
         self.remote_host = host
             .filter(|host| self.host_bound && Some(*host) != own)

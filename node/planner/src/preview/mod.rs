@@ -63,7 +63,8 @@ use crate::submit::{
     with_consent, with_effects,
 };
 
-/// Resource type of a nested stack or group that another resource refers to.
+/// The type of the internal resource that represents a nested stack or group, so that other
+/// resources can refer to it.
 const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Estimated memory per resource in a preview, changed or not, in bytes.
@@ -89,7 +90,8 @@ fn reserve_memory(
     received.memory.allocate(resources * RESOURCE_BYTES)
 }
 
-/// Returns a change with the same base as `prepared` and the given difference, for planning only.
+/// Builds a change that applies `difference` to the same stack revision as `prepared`. The result
+/// is used only for planning.
 fn with_difference(prepared: &PreparedChange, difference: Difference) -> PreparedChange {
     PreparedChange {
         base: prepared.base.clone(),
@@ -214,9 +216,9 @@ impl PlanSources<'_> {
         let Some(expected) = header.plan_id.as_ref().filter(|it| **it != now) else {
             return Ok(effects);
         };
-        // The id may differ only because the preview refreshed every object, as happens before the
-        // first background drift check. Plan again with a full refresh before rejecting the id as
-        // stale.
+        // The plan ids differ, but the plan may not be stale. The preview may have refreshed every
+        // object, as it does before the first background drift check. This plan refreshed only the
+        // changed objects, so try again with a full refresh.
         if refresh == Refresh::Changed
             && let (refreshed, effects) = plan(Refresh::All)?
             && refreshed == *expected
@@ -282,8 +284,8 @@ impl PlanSources<'_> {
         let left =
             LeftoverSearch::for_change(frontend, registry, replica, &prepared.difference, values)?;
         Ok(match &prepared.base {
-            // In a paused cluster, resources from earlier submissions are still waiting to adopt
-            // leftover objects. Include those resources in the search.
+            // A paused cluster runs no actions, so resources from earlier submissions have not yet
+            // adopted the objects that a lost cluster left behind. Search for their objects too.
             Some(now) if replica.read(StateMachine::is_paused) => left.merge(
                 LeftoverSearch::for_stack(frontend, registry, replica, now.id)?,
             ),

@@ -33,8 +33,8 @@ use super::{
 };
 use crate::submit::SubmitError;
 
-/// The state of an object: `None` if the object has vanished, and otherwise its differences from
-/// the template.
+/// The result of a drift check on an object: its differences from the template, or `None` if the
+/// object no longer exists.
 pub type ObjectDrift = Option<Vec<MaskedDifference>>;
 
 /// The drifted or unreadable objects of a stack, by resource name.
@@ -50,7 +50,8 @@ pub trait DriftMonitor: Send + Sync {
     /// covered the stack yet.
     fn observed_ms(&self, stack: StackId) -> Option<u64>;
 
-    /// Has the engines read every settled object of `stack`, without committing the results.
+    /// Runs a drift check on `stack`: the engines read every object that has no pending work. The
+    /// results are returned, but not committed to the log.
     fn detect_drift(&self, stack: StackId) -> BoxFuture<'_, Result<StackDrift, String>>;
 }
 
@@ -83,8 +84,8 @@ impl<'a> Observations<'a> {
         }
     }
 
-    /// Returns the observation to commit for the instance, if this plan read the object and found a
-    /// difference from the template or the recorded state.
+    /// Returns this plan's drift check result for the instance, ready to commit. Returns `None` if
+    /// the object was not read, or matches both the template and the recorded state.
     pub(super) fn item(&self, id: InstanceId) -> Option<&ObserveItem> {
         Some(&self.found.get(&id)?.item)
     }
@@ -159,7 +160,7 @@ struct ReadTarget {
     reader: Reader,
 }
 
-/// The component that can read an object.
+/// Selects who reads an object's actual state for a plan.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
     ThisMember,
@@ -238,9 +239,11 @@ impl Planner<'_> {
         })
     }
 
-    /// Returns whether this cluster member may call the provider of `type_name` itself to read an
-    /// object. For a built-in type, a member without an engine makes the call only if no other
-    /// member's engine offers the type.
+    /// Returns whether this member may read objects of `type_name` by calling the provider
+    /// directly.
+    ///
+    /// A member without an engine leaves built-in types to the other members' engines, unless none
+    /// of them offers the type.
     fn runs(&self, state: &StateMachine, type_name: &str) -> bool {
         if state.declared_types().contains_key(type_name) {
             return false;
@@ -354,8 +357,8 @@ impl Planner<'_> {
             Some(Ok(Observed::Present(found))) => Ok(found.differences),
             Some(Err(failure)) => Err(failure.message),
         };
-        // Mask the sensitive properties, and also those whose references no longer resolve, because
-        // these may have held secrets.
+        // Mask the sensitive properties. If a property's references no longer resolve, its
+        // sensitivity is unknown, so mask that property too.
         let applied = evaluate(self.evaluator, &body, &self.values())?;
         let pointers = [applied.sensitive, applied.unknown].concat();
         let mut secrets = Secrets::at(before.as_ref().unwrap_or(&applied.properties), &pointers);

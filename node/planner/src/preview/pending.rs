@@ -128,9 +128,11 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns whether a replacement awaits approval because of drift that has since disappeared. A
-    /// new submission retries the update. If the provider still requires a replacement, that
-    /// replacement needs approval again.
+    /// Returns whether drift caused a replacement that still awaits approval, although the drift is
+    /// now gone.
+    ///
+    /// In that case, a new submission retries the update. If the provider again requires a
+    /// replacement, approval is requested again.
     fn is_held_drift_undone(
         &self,
         definition: &Definition,
@@ -142,8 +144,9 @@ impl Planner<'_> {
         else {
             return Ok(false);
         };
-        // A Terraform object needs no separate observation, because it was refreshed when its
-        // update was planned. The object is in sync if that plan succeeded and found no drift.
+        // Terraform objects are not looked up in `observations`, because planning their update
+        // already refreshed them. Such an object is in sync if that plan succeeded and found no
+        // drift.
         let is_in_sync = live.observations.is_held_in_sync(*id)
             || (is_hosted(&definition.type_name) && change.plan_error.is_none() && !change.drifted);
         let changes_nothing = change.action == "update"
@@ -174,8 +177,8 @@ impl Planner<'_> {
         let Some(HoldReason::Replacement { reason, .. }) = &instances.hold else {
             return None;
         };
-        // The provider has already demanded a replacement, which awaits approval. That decision
-        // remains valid unless the definition or a referenced resource changes.
+        // An earlier update found that the object must be replaced, and the replacement awaits
+        // approval. Reuse that result, unless the definition or a referenced resource changes.
         let has_same_inputs = !self.is_redefined(name, definition)
             && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
         has_same_inputs.then(|| reason.to_string())
@@ -195,7 +198,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Adds the consequences of drift to an update. Any update repairs drift, whatever the policy.
+    /// Adjusts a planned update if the object has drifted. For example, a vanished object must be
+    /// created again. An update always repairs drift, regardless of the drift policy.
     fn plan_repair(
         &self,
         definition: &Definition,
@@ -213,14 +217,15 @@ impl Planner<'_> {
         let is_only_repaired =
             row.definition == definition.digest && self.repairs_drift(definition);
         match drift {
-            // Plan a create for a vanished object, unless an update that may replace the object
-            // could run before the disappearance is recorded. In that case, the provider may demand
-            // a replacement without noticing that the object is gone.
+            // The object is gone, so normally plan a create. The exception is an update that may
+            // replace the object and could run before the loss is recorded. The provider may then
+            // demand a replacement, unaware that the object is gone.
             ReportedDrift::Vanished if !change.may_be_replaced || is_only_repaired => {
                 *change = self.plan_create(definition, false, &lookup)?;
             }
-            // Without a fingerprint, the last action on the object did not finish. Report that as
-            // the reason, because the apparent drift may come from that action.
+            // A missing fingerprint means that the last action on the object did not finish. That
+            // action may have caused the apparent drift, so report the unfinished action as the
+            // reason.
             ReportedDrift::Changed if row.fingerprint.is_none() => reason = UNFINISHED.to_owned(),
             ReportedDrift::Unhealthy => change.note_possible_replacement(reason.clone()),
             _ => {}
@@ -259,7 +264,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Explains an update that an earlier failure or a policy causes.
+    /// Records in `change` why the resource is updated, if the cause is an earlier failure or a
+    /// policy.
     fn plan_retry(
         &self,
         definition: &Definition,

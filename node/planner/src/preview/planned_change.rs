@@ -31,10 +31,11 @@ pub(super) struct PlannedChange {
     pub(super) reference_id: Option<KnownValue>,
     /// The provider's planning error, for types whose changes cannot be predicted from the schema.
     pub(super) plan_error: Option<String>,
-    /// Digest of the refreshed values of the changed properties, including values that are not
-    /// displayed.
+    /// Digest of the object's current values for the properties that this change overwrites. Also
+    /// covers values that the plan does not display.
     pub(super) value_digest: Option<Digest>,
-    /// Names of the attributes that keep their values although `attributes` omits them.
+    /// Attributes that are known to stay the same. They are not listed in `attributes`, but must
+    /// not be treated as unknown.
     pub(super) kept_attributes: BTreeSet<String>,
     /// Set if an update can change the value that `get_resource` returns.
     pub(super) id_may_change: bool,
@@ -42,7 +43,8 @@ pub(super) struct PlannedChange {
     pub(super) forcing: Vec<PropertyPath>,
     pub(super) may_be_replaced: bool,
     pub(super) may_be_deleted: bool,
-    /// Set if an unknown value comes, directly or indirectly, from an object that is replaced.
+    /// Whether a property is unknown because it depends, directly or indirectly, on an object that
+    /// is being replaced.
     pub(super) follows_replacement: bool,
     /// Set if the operator requested the replacement.
     pub(super) is_forced: bool,
@@ -51,15 +53,17 @@ pub(super) struct PlannedChange {
     pub(super) volatile_inputs: Option<Digest>,
     pub(super) is_read_only: bool,
     pub(super) drifted: bool,
-    /// Set if the drift policy repairs the drift.
+    /// Whether the object has drifted and its drift policy calls for a repair.
     pub(super) repairs_drift: bool,
     /// Set if the object needs an action only because it has drifted.
     pub(super) is_only_repair: bool,
-    /// Set for a deletion that an earlier revision caused.
+    /// Whether this change is a pending deletion from an earlier revision, instead of a result of
+    /// the submitted change.
     pub(super) was_removed_earlier: bool,
     /// The instance that the action applies to.
     pub(super) instance: Option<InstanceId>,
-    /// The deposed instance that becomes current again.
+    /// The previously replaced (deposed) instance that this change makes the resource's current
+    /// instance again.
     pub(super) restored: Option<InstanceId>,
     pub(super) stateful: bool,
     /// Number of replaced instances that are still to be deleted.
@@ -70,18 +74,22 @@ pub(super) struct PlannedChange {
 #[derive(Debug, Clone, Default)]
 pub(super) struct ResourceInstances {
     pub(super) current: Option<(InstanceId, InstanceRow, Text)>,
-    /// Healthy deposed instances and their types, oldest first.
+    /// Healthy instances that were replaced but not yet deleted, each with its type name. Oldest
+    /// first.
     pub(super) deposed: Vec<(InstanceId, InstanceRow, Text)>,
     /// The reason why an action on the current instance needs approval.
     pub(super) hold: Option<HoldReason>,
-    /// Set if the current instance is updated even if its properties are unchanged.
+    /// Whether the current instance must be updated even when its properties have not changed.
     pub(super) needs_update: bool,
 }
 
 impl ResourceInstances {
-    /// Handles a replacement whose new object was never created. If the resource now gets yet
-    /// another `definition`, the state machine makes the newest deposed instance current again.
-    /// This method does the same, so that the plan starts from that instance.
+    /// Makes the most recently replaced instance current again if its replacement was never
+    /// created.
+    ///
+    /// For example, a change from definition A to B fails to create the new object, and the user
+    /// then submits C. The state machine goes back to A's instance, so the plan must start from
+    /// that instance too.
     pub(super) fn restore_if_never_replaced(&mut self, definition: &Definition) {
         let has_object = (self.current.iter()).any(|(_, row, _)| may_exist(row) && !row.tainted);
         let is_reverted =

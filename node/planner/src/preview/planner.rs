@@ -1,5 +1,6 @@
-//! Plans the resources that a difference touches or that have pending work, then their transitive
-//! dependents. All unaffected resources are reported as unchanged.
+//! Plans a change resource by resource. Starts with the resources that are modified or have pending
+//! work, and continues with their transitive dependents. All other resources are reported as
+//! unchanged.
 
 mod lookup;
 mod order;
@@ -42,7 +43,8 @@ pub(super) struct Planner<'a> {
     pub(super) base: Option<CurrentStack>,
     /// The stack's options after the change.
     pub(super) options: StackOptions,
-    /// Definitions that the difference sets. `None` means that a condition excludes the resource.
+    /// The new definition of each resource that the change adds or modifies. `None` means that a
+    /// condition excludes the resource.
     pub(super) set: HashMap<Text, Option<Definition>>,
     /// The names in `set`, in dependency order.
     pub(super) order: Vec<Text>,
@@ -165,8 +167,9 @@ impl<'a> Planner<'a> {
         self.planned.get(name)
     }
 
-    /// Plans one resource of a converging stack, based on the resources planned so far. Pass
-    /// `is_replaced` if the replacement is already certain.
+    /// Plans the resource `name` against its stored definition, while the stack is already applying
+    /// a change. References resolve to the values planned so far. Set `is_replaced` if the resource
+    /// is certain to be replaced.
     pub(super) fn plan_converging(
         &mut self,
         name: &Text,
@@ -181,12 +184,13 @@ impl<'a> Planner<'a> {
             false => self.plan_resource(name, &definition, &self.instances(name), &lookup)?,
         };
         if !is_hosted(&definition.type_name) {
-            // Only Terraform providers report which values will change. For other types, assume
-            // that none do, so that no dependent is deleted on a guess.
+            // Only Terraform providers predict which attributes will change. For other types,
+            // assume that all attributes stay the same. Assuming a change could delete a dependent
+            // needlessly.
             change.attributes = None;
         } else if is_replaced || matches!(change.action, "create" | "take_back") {
-            // Plan the new object's attributes for a create too, because a create may complete a
-            // replacement whose old object is already deleted.
+            // A create may be the second half of a replacement whose old object is already deleted.
+            // Predict the new object's attributes for creates as well as for replacements.
             let after = evaluate(self.evaluator, &definition.body, &lookup)?;
             self.plan_replacement_attributes(&definition, &after, &mut change);
             self.mark_secret_attributes(&definition, &after, &mut change);
@@ -232,8 +236,8 @@ impl<'a> Planner<'a> {
         self.plan_in_order(seeds, affected)
     }
 
-    /// Plans only the part of the change that matters to the resources for which `is_target` is
-    /// true: the affected targets, and their affected transitive dependencies.
+    /// Plans a subset of the resources that the change affects: those that match `is_target`, and
+    /// their direct and indirect dependencies.
     pub(super) fn propagate_towards(
         &mut self,
         is_target: impl Fn(&Self, &Text) -> bool,

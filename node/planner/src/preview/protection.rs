@@ -13,7 +13,8 @@ use anneal_store::replica::Replica;
 use super::{planned_change::PlannedChange, planner::Planner, with_difference};
 use crate::submit::{Compiler, CurrentStack, PAGE, PreparedChange, SubmitError};
 
-/// Returns whether the change needs [`check_protected`].
+/// Returns whether the change sets or removes resources in a stack that is protected or has
+/// protected resources. Only such a change needs [`check_protected`].
 pub(crate) fn affects_protected_stack(replica: &Replica, prepared: &PreparedChange) -> bool {
     let difference = &prepared.difference;
     let has_protection = |current: &CurrentStack| {

@@ -64,7 +64,7 @@ pub(super) async fn resolve_config(
     .await
 }
 
-/// Reads the data sources that give a provider its secrets.
+/// Completes a provider configuration by reading the data sources that supply its secrets.
 pub(super) async fn resolve_prepared(
     prepared: PreparedConfig,
     (evaluator, registry): (&dyn Evaluator, &Registry),

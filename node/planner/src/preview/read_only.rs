@@ -153,8 +153,9 @@ impl Planner<'_> {
         })
     }
 
-    /// Reads the result with the same request as an engine, which has no side effects for a
-    /// read-only resource. Blocks while the provider responds.
+    /// Fetches the current result of a read-only resource, such as a data source. Sends the same
+    /// provider request as an engine would, which has no side effects. Blocks until the provider
+    /// responds.
     fn reread(
         &self,
         name: &Text,

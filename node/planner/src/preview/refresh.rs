@@ -22,8 +22,8 @@ use tokio::runtime::Handle;
 use super::{planner::Planner, read_call::MAX_CONCURRENT_READS};
 use crate::submit::SubmitError;
 
-/// The result of a refresh: the object's current state, `None` if it no longer exists, or the read
-/// error. If the object is not refreshed, its state holds only the provider's private data.
+/// The result of reading an object from its provider. `Ok(None)` means that the object no longer
+/// exists. If the read is skipped, the `ObjectState` holds only the provider's private data.
 type RefreshResult = Result<Option<ObjectState>, String>;
 
 /// Caches refresh results, so that each object is read once even if its resource is planned

@@ -30,19 +30,20 @@ use super::{
 };
 use crate::submit::SubmitError;
 
-/// The only provider source for which a preview can dry-run an import, because its `import`
-/// modifies nothing when called with a read-only context.
+/// The only provider whose imports a preview can perform as a dry run. Its `import` modifies
+/// nothing when called with a read-only context.
 const REHEARSING_SOURCE: &str = "openstack";
-/// Placeholder for the id of the stack that the adoption will create. The new id will differ from
-/// the exported stack's id, so the preview correctly shows a change for every object that contains
-/// the old id.
+/// Placeholder for the stack's id when previewing the adoption of an exported stack.
+///
+/// The adopted stack will get a new id. The placeholder also differs from the old id, so the
+/// preview shows a change for every object that contains the old id.
 const NEW_STACK_ID: &str = "(new stack id)";
 
 /// The objects that the preview imports as a dry run, by resource name.
 pub(super) type RehearsedImports = HashMap<Text, ExistingObject>;
 
-/// The result of a dry-run import: the state that would be stored, and the object's differences
-/// from its definition, which drift repair would revert.
+/// The result of a dry-run import: the state that a real import would store, and how the object
+/// differs from its definition. After a real import, drift repair would revert these differences.
 type Inspected = (ObjectState, Vec<PropertyDifference>);
 
 impl Planner<'_> {

@@ -143,7 +143,7 @@ impl Planner<'_> {
                     ..self.plan_create(definition, false, lookup)?
                 });
             }
-            // The read error may quote a secret from the previously applied properties.
+            // Mask the read error, which may quote a secret from the previously applied properties.
             Err(error) => Err(masked(error, &Secrets::at(&before, &after.sensitive).texts)),
         };
         let mut planned_change = PlannedChange {
@@ -175,7 +175,9 @@ impl Planner<'_> {
             Ok((_, attributes)) => planned_change.attributes = Some(attributes),
             Err(error) => {
                 self.plan_from_schema(definition, &changed, &mut planned_change);
-                // Only the provider can determine whether a configuration change moves the object.
+                // The schema is not a sufficient fallback if the type's provider has a
+                // configuration. Only the provider knows whether a changed configuration moves the
+                // object, so record the error.
                 let is_configured = self.schema(type_name).is_some_and(|it| it.source.is_some());
                 if is_hosted(type_name) || is_configured {
                     planned_change.set_plan_error(error);
@@ -191,7 +193,8 @@ impl Planner<'_> {
         Ok(planned_change)
     }
 
-    /// Plans the reuse of a deposed instance that already has the desired properties, if any.
+    /// Looks for an old, replaced instance that still exists and has the desired properties. If
+    /// found, plans to make that instance current again.
     fn plan_reuse(
         &self,
         definition: &Definition,

@@ -1,5 +1,5 @@
-//! Plans every resource of a stack: the difference, the pending work, and the drift that rereading
-//! objects reveals.
+//! Plans every resource of a stack. The plan covers the submitted change, unfinished work from
+//! earlier changes, and any drift found by refreshing objects.
 
 use std::collections::HashSet;
 
@@ -51,14 +51,14 @@ pub(super) struct StackPlan {
     /// The planned actions that may differ between two plans of the same template and stored stack,
     /// for example because of drift. These actions are hashed into the plan id.
     pub(super) varying: Vec<v1::PreviewResource>,
-    /// Digests of values that can change between preview and apply, for inclusion in the plan id.
-    /// Covers the current values that the change would overwrite in Terraform objects, and new
-    /// values that come from read-only resources.
+    /// Digests that are mixed into the plan id, so that the apply detects values that have changed
+    /// since the preview. They cover two kinds of values: current values of Terraform objects that
+    /// the plan would overwrite, and new values that come from read-only resources.
     pub(super) value_digests: Vec<Digest>,
     /// Set if a provider failed to produce a plan. The plan cannot be applied in that case.
     pub(super) plan_error: Option<SubmitError>,
     pub(super) unknown_groups: Vec<String>,
-    /// Whether every object was read.
+    /// Whether the plan refreshed all of the stack's objects from their providers.
     pub(super) is_refreshed: bool,
     pub(super) warnings: Vec<v1::Problem>,
 }
@@ -137,7 +137,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Reads the objects that the plan would change, until the reads reveal no further drift.
+    /// Checks the objects that the plan would change for drift, and plans the drifted resources
+    /// again. That can affect more objects, so this repeats until no new drift is found.
     fn reread_changed(&mut self) -> Result<(), SubmitError> {
         loop {
             let changed = self.planned.iter().filter(|(_, (change, _))| {

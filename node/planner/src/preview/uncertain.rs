@@ -60,9 +60,10 @@ impl Planner<'_> {
             .map(|pointer| property_path(&after.properties, pointer))
             .collect();
         if change.action == "replace" {
-            // Some providers plan a replacement because they assume that every unknown value
-            // changes. If only unknown values force the replacement, treat it as merely possible,
-            // unless a value comes from an object that is created or replaced.
+            // Some providers assume that every unknown value will change, and plan a replacement.
+            // If unknown values are the only cause, report "may be replaced" instead. Keep the
+            // definite replacement if a value comes from an object that is being created or
+            // replaced.
             let is_unknown =
                 |path: &PropertyPath| (unknown.iter()).any(|it| it.covers(path) || path.covers(it));
             let has_new_source =
@@ -114,9 +115,9 @@ impl Planner<'_> {
         if !immutable.is_empty() {
             return Ok(immutable);
         }
-        // Whether a change forces a replacement can depend on other properties, such as an update
-        // policy. Ask the provider to plan an update that sets each property in `names` to a dummy
-        // value.
+        // The schema alone cannot rule out a replacement, because the outcome can depend on other
+        // properties, such as an update policy. To find out, set each property in `names` to a
+        // dummy value and ask the provider to plan that update.
         let mut probe = PartlyEvaluated {
             unknown: Vec::new(),
             ..after.clone()
@@ -180,8 +181,8 @@ impl Planner<'_> {
             return Ok(());
         }
         let before = self.applied_properties(*id)?.unwrap_or_default();
-        // An attribute keeps its value if an immutable property of the same name is unchanged. For
-        // example, a file's `path` attribute mirrors its `path` property.
+        // Some attributes mirror an immutable property of the same name, such as a file's `path`.
+        // If that property is unchanged, the attribute is known to stay the same.
         let is_kept = |name: &&String| {
             let is_immutable = schema.property(name).map(|it| it.update) == Some(OnChange::Replace);
             let value = after.properties.get(*name).filter(|it| !it.is_null());
@@ -224,9 +225,11 @@ fn is_known(after: &PartlyEvaluated, property: &str) -> bool {
     unknown.all(|pointer| relative_pointer(pointer, property).is_none())
 }
 
-/// Plans the outputs of the resource that represents a nested template or group, by copying them
-/// from its `attributes` property. Each output is known or unknown independently of the others. An
-/// update of this resource can also change its reference id.
+/// Predicts the outputs of a nested template or group.
+///
+/// An internal resource represents the template or group, and holds the outputs in its `attributes`
+/// property. Known outputs are copied to `change`, even if other outputs are unknown. Also records
+/// whether the resource's reference id may change.
 fn plan_nested_values(after: &PartlyEvaluated, change: &mut PlannedChange) {
     let unknown: Vec<&str> = (after.unknown.iter())
         .filter_map(|pointer| relative_pointer(pointer, "attributes"))

@@ -21,8 +21,8 @@ pub(crate) struct Admission {
     compliant: Arc<CompliantStacks>,
     replica: Replica,
     registry: Arc<Registry>,
-    /// The violation for the first requested plugin that the policy forbids. Saved here because the
-    /// front end reduces the error to a message string.
+    /// The policy violation from the first attempt to load a forbidden plugin. The template front
+    /// end passes errors on only as strings, so the typed error is saved here.
     forbidden_plugin: OnceLock<Violation>,
 }
 
@@ -59,9 +59,10 @@ impl Admission {
             .read(|state| state.stack_named(namespace, name))
     }
 
-    /// Checks a change to the stack `name` against the namespace's allow-lists and limits. Returns
-    /// the stack's current version if the whole stack satisfies the allow-lists both before and
-    /// after the change, so that the caller can cache that result.
+    /// Checks a change to the stack `name` against the namespace's allow-lists and limits.
+    ///
+    /// Returns `Some` with the stack's current version if the whole stack is compliant both before
+    /// and after the change. The caller can cache that fact.
     pub(crate) fn check(
         &self,
         name: &str,
@@ -77,9 +78,11 @@ impl Admission {
         Ok(base)
     }
 
-    /// Returns the stack's current version if its stored resources satisfy the allow-lists and
-    /// `difference` keeps their plugins. Only the resources in `difference` then need to be
-    /// checked.
+    /// Decides whether a policy check can be limited to the resources in `difference`. If so,
+    /// returns the stack's current version.
+    ///
+    /// The stored resources must already satisfy the allow-lists, and `difference` must not change
+    /// their plugins.
     fn compliant_base(&self, stack: StackId, difference: &Difference) -> Option<StackVersion> {
         let revision = || self.replica.read(|it| Some(it.stack(stack)?.row.revision));
         let version = StackVersion {
@@ -87,8 +90,9 @@ impl Admission {
             revision: revision().filter(|_| self.policy.has_allow_lists())?,
             policy_version: self.policy_version,
         };
-        // Do not report the stack as compliant while a large change is still being applied. Until
-        // then, an old declaration that the scan does not see can still create an object.
+        // A large change updates the stored resources gradually. In the meantime, an old
+        // declaration can still create an object, although the scan no longer sees that
+        // declaration. Do not report the stack as compliant until the change is fully applied.
         let scan = || {
             !self.replica.read(|state| state.has_pending_changes(stack))
                 && self.compliance().check_stack(stack).is_ok()
@@ -98,7 +102,8 @@ impl Admission {
         (keeps_plugins && self.compliant.check(version, scan)).then_some(version)
     }
 
-    /// Checks a plugin before its download.
+    /// Checks that the namespace's policy allows the provider plugin `source`, before the plugin is
+    /// downloaded. Remembers the first violation.
     pub(super) fn check_plugin(&self, source: &str) -> Result<(), String> {
         self.policy.check_provider(source).map_err(|violation| {
             let message = violation.to_string();
@@ -125,7 +130,7 @@ impl Compiler {
         self
     }
 
-    /// Checks a prepared change.
+    /// Checks a change against the namespace's policy, if the namespace has a policy.
     pub(crate) fn admit(
         &self,
         header: &v1::SubmitHeader,
@@ -145,7 +150,7 @@ impl Compiler {
         Ok(admission.policy.check_resources(declared.count() as u64)?)
     }
 
-    /// Fails if the job has requested a forbidden plugin.
+    /// Fails if compilation tried to load a provider plugin that the namespace's policy forbids.
     pub(crate) fn check_requested_plugins(&self) -> Result<(), SubmitError> {
         let forbidden = (self.admission.as_ref()).and_then(|it| it.forbidden_plugin.get());
         forbidden.map_or(Ok(()), |violation| Err(violation.clone().into()))

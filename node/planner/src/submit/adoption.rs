@@ -73,7 +73,7 @@ pub(super) fn disable_rollback(
     Ok(Some(rollback_disabled(&objects)))
 }
 
-/// The resources that a rollback to the last settled revision may affect.
+/// The resources that may change if the stack is rolled back to the last revision that converged.
 struct RollbackScope<'a> {
     stored: &'a dyn StackReader,
     base: Option<&'a CurrentStack>,
@@ -92,7 +92,8 @@ impl<'a> RollbackScope<'a> {
         let mut settled = BTreeMap::new();
         let stored_definition = |name: &str| stored.desired(base?.id, name)?.definition;
         if let Some(current) = base.filter(|it| it.settled_revision == Revision(0)) {
-            // The first revision has no history, and its rollback removes every resource.
+            // No revision has converged yet, so a rollback would remove every resource. List the
+            // resources directly, because the first revision has no history.
             each_desired(stored, current.id, |name, _| {
                 settled.insert(name, None);
             });

@@ -107,7 +107,8 @@ pub(crate) fn encode_fragment(fragment: &template::Fragment) -> Blob {
     blob(fragment.encode_to_vec())
 }
 
-/// Extracts the template portion of a stored head.
+/// Converts a stored `proto::Head` to the compiler's `Head`, keeping only the template source and
+/// its included files.
 pub(crate) fn template_head(head: &proto::Head) -> template::Head {
     template::Head {
         text: head.template.clone(),
@@ -116,9 +117,10 @@ pub(crate) fn template_head(head: &proto::Head) -> template::Head {
     }
 }
 
-/// Reads and decodes the head with the given digest.
+/// Reads a stack's *head*, the stored part of its template that belongs to no resource, by digest.
 ///
 /// # Errors
+///
 /// Returns an error if storage cannot be read, or the head does not exist.
 pub fn stored_head(stored: &dyn StackReader, digest: Digest) -> Result<proto::Head, SubmitError> {
     read_head(&stored.blob(digest)?)
@@ -182,7 +184,7 @@ pub(crate) fn read_source(
     })
 }
 
-/// Decodes a stored head.
+/// Decodes a stack's *head*: the stored part of its template that belongs to no resource.
 pub fn read_head(bytes: &[u8]) -> Result<proto::Head, SubmitError> {
     decode_strict(bytes).map_err(SubmitError::storage)
 }

@@ -20,7 +20,8 @@ use super::{
 const INLINE_STEPS: u64 = 50_000;
 
 impl Compiler {
-    /// Returns a compiler that takes its memory from `claim`.
+    /// Returns a copy of this compiler whose memory usage is charged to `claim`, the submission's
+    /// memory reservation.
     pub(crate) fn with_claim(&self, claim: &Claim) -> Self {
         let limits = Limits {
             memory: claim.allowance(),

@@ -59,8 +59,9 @@ impl<T> Clone for StackCache<T> {
 }
 
 impl<T> StackCache<T> {
-    /// Caches `value`, which takes `bytes` of memory. The value describes the stack as it will be
-    /// if `difference` is applied to `base`, and is used only if that happens.
+    /// Caches `value` for the revision that would result from applying `difference` to `base`. If
+    /// that change is never applied, the value is never used. `bytes` is the value's size in
+    /// memory.
     pub(crate) fn offer(
         &self,
         header: &v1::SubmitHeader,
@@ -94,8 +95,10 @@ impl<T> StackCache<T> {
         entries.truncate(MAX_ENTRIES);
     }
 
-    /// Returns the cached value for the revision `current`, if any. The first lookup after a change
-    /// reads all resources of that change, to verify that the value matches the stored stack.
+    /// Returns the value cached for the stack's `current` revision, if any.
+    ///
+    /// A cached value must match the stored stack. To verify this, the first lookup after a change
+    /// reads all resources of that change.
     pub(crate) fn get(
         &self,
         header: &v1::SubmitHeader,
@@ -145,8 +148,9 @@ fn digest_of(difference: &Difference) -> blake3::Hash {
     hasher.finish()
 }
 
-/// Hashes the resource changes that were actually applied between `base` and `current`. Returns
-/// `None` if `current` is neither `base` nor its next revision, or if the history is unavailable.
+/// Hashes the resource changes that were applied between the revisions `base` and `current`. Works
+/// only if `current` is `base` or directly follows `base`. Returns `None` otherwise, or if the
+/// history is unavailable.
 fn applied(
     stored: &dyn StackReader,
     base: Option<(StackId, Revision)>,
@@ -216,7 +220,7 @@ impl<'a> From<&'a DesiredRow> for Declaration<'a> {
 #[derive(Default)]
 struct ChangeHasher {
     hasher: blake3::Hasher,
-    /// The bytes that `hasher` has not received yet.
+    /// Input that is buffered before being passed to `hasher`.
     buffer: Vec<u8>,
     /// The settings of the resource that was hashed last. Encoding settings is slow, so it is
     /// skipped in the common case that the next resource has the same settings.

@@ -82,7 +82,8 @@ pub struct ConstraintChecks {
     queued: HashSet<(usize, String, String)>,
     /// Whether checks were dropped because of [`MAX_CHECKS`].
     is_truncated: bool,
-    /// The constraints that no provider checks, each with its first declaration.
+    /// Custom constraints that no provider can check. Maps each name to the first place where the
+    /// template uses the constraint.
     unsupported: BTreeMap<String, v1::Problem>,
 }
 
@@ -110,8 +111,8 @@ struct ValueLocation {
 #[derive(Default)]
 pub struct ConstraintResults {
     violations: Vec<(ValueLocation, ProblemMessage)>,
-    /// Inconclusive checks, grouped by reason. Each entry holds the first location and the affected
-    /// constraints.
+    /// Checks that neither passed nor failed, keyed by the reason. Each value holds the template
+    /// location of the first such check, and the names of the constraints involved.
     inconclusive: BTreeMap<String, (v1::Problem, BTreeSet<String>)>,
 }
 

@@ -41,14 +41,16 @@ pub(crate) struct DefinitionBuilder<'a> {
     pub(super) is_delegated: bool,
     /// Whether a plan has already had the providers validate the properties.
     pub(crate) is_validated: bool,
-    /// Cached traits of validated definitions. Large stacks contain many identical definitions.
+    /// The results for definitions that have already passed validation, by digest. Saves repeated
+    /// work, because large stacks contain many identical definitions.
     traits_cache: HashMap<Digest, Classification>,
     invalid: InvalidTemplate,
     /// Resource name and property path of each listed problem.
     paths: Vec<(String, PropertyPath)>,
 }
 
-/// The characteristics that a definition gets from its type and properties.
+/// Describes how a resource behaves, such as whether it is read-only. Derived from the resource's
+/// type and properties.
 #[derive(Clone, Copy)]
 struct Classification {
     traits: TypeTraits,
@@ -240,8 +242,8 @@ impl<'a> DefinitionBuilder<'a> {
     }
 }
 
-/// Number of path steps that lead to a resource in a template: `resources`, then its name. If these
-/// steps are not found, the resource is declared in another document.
+/// Length of the path to a resource's declaration in a template, `resources.NAME`. If a lookup
+/// cannot follow this many steps, the resource is declared in another document.
 pub(super) const RESOURCE_PATH_DEPTH: usize = 2;
 
 pub(super) fn document_path((resource, path): &(String, PropertyPath)) -> Vec<template::Step<'_>> {
@@ -413,8 +415,8 @@ fn classify(
         replace_only: schema.is_recreated_with_dependencies(),
         outlives_engine: capabilities.outlives_engine,
         realm: 0,
-        // The flag is unnecessary for a type with `derived_id`. Such a type has no external object,
-        // so the state machine treats it as stateless anyway.
+        // Leave `stateless` unset for a type with `derived_id`. Such a type has no external object,
+        // so the state machine already treats it as stateless.
         stateless: !capabilities.derived_id && (is_read_only || !schema.stateful),
     };
     Classification {

@@ -1,5 +1,5 @@
-//! Supplies the compiler with the state of a stack's groups. Updates, patches, previews and scaling
-//! signals all compile through this module, so they choose the same members.
+//! Tells the compiler about the existing members of a stack's resource groups. Updates, patches,
+//! previews and scaling signals all use this module, so they agree on which members a group gets.
 
 use std::{cell::OnceCell, collections::BTreeMap};
 
@@ -23,9 +23,12 @@ pub(super) struct DeployedStack<'a> {
     header: &'a v1::SubmitHeader,
     /// `None` if the stack does not exist yet.
     now: Option<&'a CurrentStack>,
-    /// The groups of the deployed revision, obtained by recompiling that revision on first use.
-    /// Stored state is not enough to identify the members: a member's `OS::stack_id` output is
-    /// stored only if another resource references it and the member has been fully created.
+    /// The groups of the currently deployed revision, computed on first use by recompiling that
+    /// revision.
+    ///
+    /// Stored state alone cannot identify the members, because their `OS::stack_id` outputs may be
+    /// missing. Such an output is stored only for a fully created member, and only if another
+    /// resource references it.
     groups: OnceCell<Result<Option<NestedTemplateView>, SubmitError>>,
     /// The result of [`DeployedGroups::uses_heat_form`], computed on first use.
     uses_heat_form: OnceCell<bool>,
@@ -77,7 +80,8 @@ impl<'a> DeployedStack<'a> {
         groups.as_ref().ok()?.as_ref()
     }
 
-    /// Returns whether the Heat API added the stack's first nested template or group.
+    /// Returns whether the stack's nested templates and groups use the Heat-compatible form. They
+    /// do if the first of them was added through the Heat API.
     fn has_heat_form(&self, now: &CurrentStack) -> bool {
         match stored_parameters(self.stored, now) {
             Ok(values) => values.get(NESTED).is_some_and(|it| it.value == HEAT_FORM),
@@ -121,7 +125,8 @@ impl DeployedGroups for DeployedStack<'_> {
             .iter()
             .map(|member| (format!("{group}/{member}"), member));
         let mut references = MemberReferences::default();
-        // As in Heat, a reference shared by several members resolves to the first of them.
+        // Several group members can have the same reference value. As in Heat, the first member
+        // wins.
         for (reference, member) in shown.chain(stored_ids).chain(paths) {
             let entry = references.members.entry(reference);
             entry.or_insert_with(|| member.clone());
@@ -143,8 +148,8 @@ impl DeployedGroups for DeployedStack<'_> {
 
     fn uses_heat_form(&self) -> bool {
         let is_requested = || match (self.header.verb(), self.now) {
-            // An unspecified verb means that the cluster is recompiling the stack on its own. No
-            // client has set `heat_groups`, so use the setting stored with the stack.
+            // A request without a verb is an internal recompilation, so no client has set
+            // `heat_groups`. Use the setting stored with the stack instead.
             (v1::Verb::Unspecified, Some(now)) => self.has_heat_form(now),
             _ => self.header.heat_groups,
         };

@@ -126,9 +126,10 @@ pub(crate) fn is_unchanged(desired: &DesiredRow, set: &SetResource) -> bool {
     same_source && same_definition
 }
 
-/// Compares two policies compiled from the same source. Ignores a difference that arises only
-/// because older feature levels stored `create_first` as the default policy (see
-/// `statemachine/src/level.rs`).
+/// Returns whether a resource's stored policy matches the policy recompiled from the same source.
+///
+/// Older feature levels stored `create_first` as the default `ByType` (see
+/// `statemachine/src/level.rs`). That mismatch does not count as a change.
 fn is_same_policy(stored: Option<&Policy>, declared: &Policy) -> bool {
     let mut stored = stored.cloned().unwrap_or_default();
     let (old, new) = (stored.replacement, declared.replacement);

@@ -146,7 +146,7 @@ pub enum SubmitError {
         /// The plan id that a preview would return now.
         now: String,
     },
-    /// The reviewed plan of a Terraform configuration no longer holds, for the given reason.
+    /// A Terraform plan has become stale since the user reviewed it. The string explains why.
     #[error("the plan is stale: {0}")]
     PlanOutdated(String),
     /// The namespace's policy requires an approved plan for the change.

@@ -116,7 +116,7 @@ impl FakeStore {
             .collect()
     }
 
-    /// Returns the number of desired rows that were read since the last call.
+    /// Returns how many resource declarations (`DesiredRow`) were read, and resets the count.
     pub(crate) fn take_rows_read(&self) -> usize {
         self.rows_read.swap(0, Ordering::Relaxed)
     }

@@ -76,9 +76,10 @@ pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
     }
 }
 
-/// Marks each declared resource that has no object yet, so that the resource adopts a matching
-/// object left behind by a lost cluster. Skips resources whose object may already exist; a probe or
-/// an operator must resolve those.
+/// Marks resources to adopt matching objects that a lost cluster left behind.
+///
+/// Only declared resources without an object are marked. If a resource's object may already exist,
+/// a probe or an operator must resolve that instead.
 pub(super) fn adopt_leftovers(
     stored: &dyn StackReader,
     current: Option<&CurrentStack>,
@@ -182,7 +183,8 @@ pub(crate) fn disambiguate_ids(
     let definitions = declared.resources.iter();
     let definitions = definitions.filter_map(|set| Some((&set.name, set.definition.as_ref()?)));
     let definitions: HashMap<&Text, &Definition> = definitions.collect();
-    // Maps type, realm and id to the provider state and resource name of each import.
+    // Groups the imports by `(type, realm, physical id)`, where a realm is a location such as a
+    // region. Each group maps provider state to resource name.
     let mut all: HashMap<(&Text, u32, Text), HashMap<Bytes, Text>> = HashMap::new();
     let mut known = Vec::new();
     for (index, Import { resource, object }) in imports.iter().enumerate() {
@@ -224,9 +226,9 @@ pub(crate) fn disambiguate_ids(
     Ok(())
 }
 
-/// Returns the imports for exported resources that consist only of data and have no external
-/// object. Each import restores the exported data, and also the id from `imports` unless another
-/// resource already uses that id.
+/// Builds imports for exported resources that have stored data but no external object. Each import
+/// restores the resource's data. The id from `imports` is restored too, unless another resource
+/// already uses that id.
 pub(super) fn data_only_imports(
     registry: &Registry,
     stored: &dyn StackReader,

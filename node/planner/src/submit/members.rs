@@ -153,13 +153,12 @@ impl Activity for StackActivity<'_> {
         has_work && self.replica.read(can_move) == Some(true)
     }
 
-    /// Returns the time before which all scaling signals are ignored: that of the latest user
-    /// update or of the oldest retained event, whichever is later.
+    /// Returns a cutoff time: scaling signals from before this time are ignored. The cutoff is the
+    /// time of the latest user update or of the oldest retained event, whichever is later.
     ///
-    /// An ignored signal is evaluated again after each later event, and must be ignored again.
-    /// However, the reason for ignoring it can be lost when an update renames the group or policy,
-    /// or when old events expire. Ignoring all earlier signals prevents such a signal from taking
-    /// effect late.
+    /// Ignored signals are evaluated again after every event. By then, the reason for ignoring a
+    /// signal may be gone, because an update renamed the group or policy, or because old events
+    /// expired. The cutoff keeps such a signal from taking effect late.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError> {
         let oldest = self
             .replica
@@ -193,9 +192,9 @@ impl Activity for StackActivity<'_> {
                 None => updated_ms.saturating_add(cooldown_ms),
             });
         }
-        // The update's events were not found, so the end of its cooldown is unknown. Extend the
-        // cooldown at least to the oldest scanned event. An earlier signal may already have been
-        // ignored, and must not take effect now.
+        // The cooldown's exact end is unknown, because the update's events were not found. Assume
+        // that the cooldown lasted at least until the oldest scanned event. A signal that was
+        // ignored before then must not take effect now.
         Ok(oldest_ms.max(updated_ms.saturating_add(cooldown_ms)))
     }
 

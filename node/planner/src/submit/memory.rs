@@ -32,9 +32,10 @@ const WAIT_TIMEOUT: Duration = Duration::from_secs(30);
 const RELEASE_DELAY: Duration = Duration::from_secs(2);
 /// Interval for polling free memory. Other components release memory without notifying the pool.
 const POLL_INTERVAL: Duration = Duration::from_millis(200);
-/// The headroom for work other than submissions is the memory limit divided by this number.
+/// Determines how much memory is set aside for work other than submissions: the memory limit
+/// divided by this number.
 const HEADROOM_DIVISOR: u64 = 8;
-/// Maximum headroom, in bytes.
+/// Upper limit on the memory that is set aside for work other than submissions, in bytes.
 const MAX_HEADROOM_BYTES: u64 = 256 << 20;
 /// A submission of at most this many bytes counts as small. Small submissions may use the memory
 /// that is set aside for other work (see [`MAX_HEADROOM_BYTES`]), so they never wait for a large
@@ -60,7 +61,7 @@ struct Shared {
     released: Notify,
 }
 
-/// All claims, oldest first.
+/// The memory reservations of all submissions in progress, oldest first.
 #[derive(Debug, Default)]
 struct ClaimTable {
     next_id: u64,
@@ -77,7 +78,7 @@ struct Reservation {
     used: u64,
     /// Expected peak usage, including `used`.
     expected: u64,
-    /// Whether compilation has begun. Until then, `expected` equals `used`.
+    /// Whether the submission has started compiling. Until then, `expected` equals `used`.
     is_working: bool,
 }
 
@@ -93,7 +94,7 @@ enum Admission {
     Granted,
     /// The request can be granted once other submissions finish.
     Later,
-    /// The request would not fit even without other submissions.
+    /// The requested memory would not be available even if no other submission were running.
     Never {
         needed: u64,
         available: u64,
@@ -219,7 +220,7 @@ fn headroom(limit: u64) -> u64 {
 }
 
 impl Pool {
-    /// Creates a pool backed by the memory of `machine`.
+    /// Creates a pool that asks `machine` how much memory is available.
     pub fn of(machine: MemoryMonitor) -> Self {
         Self::with_memory_source(move || machine.memory(), WAIT_TIMEOUT)
     }
@@ -239,7 +240,8 @@ impl Pool {
         }
     }
 
-    /// Creates an empty claim for a new submission.
+    /// Registers a new submission with the pool. The returned `Claim` tracks the submission's
+    /// memory, starting at zero bytes.
     pub fn claim(&self) -> Claim {
         let mut table = self.shared.table();
         let id = table.next_id;
@@ -267,9 +269,9 @@ pub struct Claim(Option<Arc<ClaimState>>);
 struct ClaimState {
     shared: Arc<Shared>,
     id: u64,
-    /// The error from the last denied request, if any.
+    /// The reason why the submission's most recent failed memory request was denied, if any.
     denial: Mutex<Option<SubmitError>>,
-    /// The budget that all jobs of the submission share.
+    /// The limits on evaluation steps and memory, shared by all work on this submission.
     budget: OnceLock<Budget>,
 }
 
@@ -301,7 +303,8 @@ impl fmt::Debug for Claim {
 }
 
 impl Claim {
-    /// Returns a claim without a limit, for callers that do not share the process with other work.
+    /// Returns a memory claim whose requests are always granted. For callers that have the whole
+    /// process to themselves.
     pub fn unbounded() -> Self {
         Self(None)
     }
@@ -429,11 +432,11 @@ impl Claim {
         }
     }
 
-    /// Returns an allowance through which the compiler requests more memory. Requests block until
-    /// the memory is available.
+    /// Returns a handle that the compiler calls to add memory to this reservation. Each call blocks
+    /// until the memory is available.
     pub(crate) fn allowance(&self) -> Allowance {
-        // Use a weak reference to avoid a cycle: the claim owns the budget, which owns this
-        // allowance.
+        // The claim's state will own this allowance through its `budget`. Use a weak reference to
+        // the state to avoid a reference cycle.
         let Some(state) = self.0.as_ref().map(Arc::downgrade) else {
             return Allowance::default();
         };
@@ -444,11 +447,11 @@ impl Claim {
         })
     }
 
-    /// Checks whether the compiler was denied memory that it requested through `allowance`.
+    /// Checks that all memory requests that the compiler made through `allowance` were granted.
     ///
     /// # Errors
     ///
-    /// Returns the error of the denied request.
+    /// Returns the reason why the last denied request failed.
     pub(crate) fn check(&self) -> Result<(), SubmitError> {
         let Some(state) = &self.0 else { return Ok(()) };
         match &*state.denial() {

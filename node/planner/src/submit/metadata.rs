@@ -5,8 +5,9 @@ use anneal_statemachine::id::StackId;
 
 use super::{blobs::read_fragment, error::SubmitError, reader::StackReader};
 
-/// Returns the resource's `metadata`, or `None` if it declares none. The result is an expression
-/// that is evaluated like a stack output, and refers only to resources that precede this one.
+/// Returns the resource's `metadata` as a compiled expression, or `None` if the resource declares
+/// none. Evaluate the expression like a stack output. The expression refers only to resources that
+/// precede `resource`.
 ///
 /// # Errors
 ///

@@ -13,8 +13,8 @@ use super::{
     reader::{CurrentStack, StackReader},
 };
 
-/// If the submission updates a nested stack directly, stores that update as an override in
-/// `values`. Otherwise, the submission updates the root stack, and earlier overrides are cleared.
+/// Updates the nested stack overrides in `values`. A submission that targets a nested stack is
+/// stored as an override. A submission that targets the root stack clears all overrides.
 ///
 /// # Errors
 ///

@@ -17,7 +17,8 @@ const DOMAIN: &str = "anneal plan 1";
 /// Length of a plan id in hex characters. 128 bits make accidental collisions negligible.
 const PLAN_ID_CHARS: usize = 32;
 
-/// Returns the plan id for the base and difference of `prepared`.
+/// Computes a plan id by hashing the change in `prepared` and the stack revision to which the
+/// change applies.
 pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String {
     // Exclude imports from the plan id, because they are specified when the change is submitted,
     // not when it is planned.
@@ -42,14 +43,16 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String
     };
     let mut hasher = blake3::Hasher::new();
     hasher.update(DOMAIN.as_bytes());
-    // Include the stack id, because a recreated stack with the same name is a different base.
+    // Hash the stack id too, so that a plan for a deleted stack does not match a new stack with the
+    // same name.
     hasher.update(&stack.to_le_bytes());
     hasher.update(&codec::encode_command(&command));
     truncated_hex(&hasher)
 }
 
-/// Extends a plan id with the actions in `resources`, which can vary even when the declaration and
-/// the stack stay the same. `found` holds digests of the values that were read for those actions.
+/// Mixes the planned actions in `resources` into `plan_id`. Two plans of the same template and
+/// stack can have different actions, for example because of drift. `found` holds digests of the
+/// values that were read to plan those actions.
 pub fn with_effects(
     plan_id: String,
     resources: &[v1::PreviewResource],
@@ -71,8 +74,8 @@ pub fn with_effects(
     truncated_hex(&hasher)
 }
 
-/// Hashes the instances that the plan approves or replaces into `plan_id`. Also gives a plan that
-/// deletes the stack a different id than a plan that only removes all its resources.
+/// Mixes the instances that the plan approves or replaces into `plan_id`. Whether the stack itself
+/// is deleted is mixed in too, so that deleting a stack and merely emptying it get different ids.
 pub(crate) fn with_consent(
     plan_id: String,
     verb: v1::Verb,

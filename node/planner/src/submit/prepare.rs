@@ -66,9 +66,10 @@ pub struct Compiler {
     /// The policy of the job's namespace, if the namespace has a policy.
     pub(crate) admission: Option<Arc<Admission>>,
     pub(crate) compliant: Arc<CompliantStacks>,
-    /// The indexes of recently compiled stacks with groups or nested templates.
+    /// Cached indexes for incremental compilation of stacks that have groups or nested templates.
     pub(crate) indexes: StackCache<CachedIndex>,
-    /// The indexes of recently submitted templates without groups or nested templates.
+    /// Cached indexes for incremental compilation of flat templates, which have no groups or nested
+    /// templates.
     pub(crate) source_indexes: StackCache<SourceIndex>,
 }
 
@@ -126,8 +127,8 @@ impl Compiler {
         let prepared = self
             .with_claim(&received.memory)
             .prepare_unchecked(received, stored);
-        // Prefer the memory claim's error, because the compiler's error only says where memory ran
-        // out.
+        // If memory ran out, report that error instead of the compiler's error, which only says
+        // where compilation stopped.
         received.memory.check()?;
         let prepared = prepared?;
         // Check the size here, so that previews report oversized changes too.
@@ -435,10 +436,10 @@ struct TemplateSource<'a> {
     environments: &'a [SourceText<'a>],
     parameters: &'a BTreeMap<String, Value>,
     files: &'a Files,
-    /// State of the exported stack, if the submission adopts one.
+    /// The resource state from a stack export. Set only if the submission adopts an exported stack.
     exported: Option<&'a Exported>,
-    /// Set if this compilation builds an index for later submissions. In that case, `template` may
-    /// have its unchanged resources omitted.
+    /// Set if this compilation indexes the template, so that later submissions can be compiled
+    /// incrementally. If set, `template` may lack the resources that have not changed.
     resubmission: Option<&'a Resubmission<'a>>,
 }
 

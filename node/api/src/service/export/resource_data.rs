@@ -10,7 +10,8 @@ use anneal_statemachine::id::InstanceId;
 use anneal_store::replica::Rows;
 use serde_json::{Map, Value};
 
-/// Attributes of a deployment that Anneal maintains, as opposed to the outputs of the agent.
+/// Attributes of a software deployment that Anneal sets itself. The other attributes are outputs
+/// that the server's agent reported.
 const DEPLOYMENT_INTERNALS: [&str; 3] = ["deployments", "signal_token", "show"];
 
 /// Builds the `resource_data` field of Heat's export format for an instance. The result contains

@@ -63,8 +63,8 @@ impl Redactor {
         Ok(())
     }
 
-    /// Loads the schemas of worker types if they are not loaded yet. Must be called before
-    /// [`Self::scan_definition`].
+    /// Loads, on first use, the schemas of the resource types that external workers provide. Must
+    /// be called before [`Self::scan_definition`].
     fn load_external_types(&self) {
         let scanner = &mut self.loaded.borrow_mut().scanner;
         scanner.external_types.get_or_insert_with(|| {
@@ -84,8 +84,9 @@ impl Redactor {
         }
     }
 
-    /// Records which properties of a plugin or worker type are secret. The type's schema is not
-    /// available here, so this relies on the marks that the compiler left in the definition.
+    /// Learns which properties of a plugin or worker type are secret. The type's schema is not
+    /// available here, but the compiler has marked the secret properties in the resource's
+    /// definition.
     fn scan_definition(&self, desired: &DesiredRow) -> Result<(), SubmitError> {
         let is_built_in = |name: &str| !is_hosted(name) && self.registry.schema(name).is_some();
         let digest = desired.definition.filter(|digest| {
@@ -113,9 +114,11 @@ impl Redactor {
         Ok(())
     }
 
-    /// Scans the source of the whole stack for secrets, including the `earlier` versions of its
-    /// resources. Needed only for responses that return the whole source, and must then be called
-    /// before any document is redacted.
+    /// Collects the secrets in the source of every resource, including the past versions in
+    /// `earlier`.
+    ///
+    /// Call this before redacting any document of a response that returns the stack's whole source.
+    /// Other responses do not need this scan.
     pub(in crate::service) fn scan_stack(
         &self,
         head: &Head,
@@ -174,8 +177,8 @@ impl Redactor {
             (true, _) | (_, Some(Err(_))) => MASK.clone_into(content),
             (false, Some(Ok(mut template))) => {
                 let has_changed = self.source(&mut template, folder_of(path));
-                // Converting to JSON also drops comments, and with them any secrets that they
-                // contain.
+                // A secret may also appear in a YAML comment. Rewriting the file as JSON removes
+                // all comments.
                 if has_changed || self.loaded.borrow().secrets.occurs_in(content) {
                     *content = template.to_string();
                 }

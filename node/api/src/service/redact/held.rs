@@ -1,4 +1,4 @@
-//! Redacts held actions.
+//! Masks secrets in the descriptions of actions that await approval.
 
 use anneal_proto::v1;
 use anneal_statemachine::id::InstanceId;

@@ -29,7 +29,8 @@ impl Redactor {
         let loaded = self.loaded.borrow();
         let predates_history = loaded.batch.horizon.is_some_and(|(_, horizon_ms)| {
             self.replica.read(|state| {
-                // An instance that was never updated still has its original secrets.
+                // Only an update can replace an instance's secrets. An instance that was never
+                // updated is therefore safe, even if it is older than the retained revisions.
                 let row = state.instance(instance).map(|it| it.row);
                 row.is_none_or(|row| {
                     row.updated_s > 0 && u64::from(row.created_s) * 1000 <= horizon_ms

@@ -1,4 +1,5 @@
-//! Redacts coded messages: masks their arguments, then renders their text again.
+//! Redacts a `CodedMessage`, which consists of a message code, arguments and rendered text. The
+//! arguments are masked, and the text is rendered again from them.
 
 use anneal_proto::v1;
 use anneal_statemachine::message::{Message, PHYSICAL_ID};

@@ -50,8 +50,8 @@ use crate::access::disclosure::Disclosure;
 /// Number of past revisions to collect secrets from. Each revision can cost one read of its
 /// parameters.
 const REVISIONS: usize = 100;
-/// Number of dependency edges that are always followed for each resource, even after the batch has
-/// used up its `BATCH_EDGES`.
+/// The redactor follows a resource's dependencies to collect their secrets. Each resource may
+/// follow this many edges even after the shared `BATCH_EDGES` budget is used up.
 const MIN_EDGES: usize = 16;
 /// Number of dependency edges, beyond `MIN_EDGES` per resource, that are followed to collect
 /// secrets for one batch, such as a page of resources. Limited because edges are visited under the
@@ -77,12 +77,14 @@ struct Loaded {
     secrets: SecretSet,
     scanner: SourceScanner,
     blobs: HashSet<Digest>,
-    /// Whether the stack still existed when its parameters were read.
+    /// Whether the stack's parameters were loaded. False if the stack was deleted before they could
+    /// be read.
     has_parameters: bool,
     /// Whether a row could not be read, in which case `secrets` may be incomplete.
     has_failed: bool,
-    /// Among the instances loaded so far, the newest whose type generates a secret. The logs of an
-    /// older instance may contain a previous value of that secret, which can no longer be masked.
+    /// The newest loaded instance of a type that generates a secret. An older instance may have
+    /// logged an earlier value of that secret. That value is no longer known, so it cannot be
+    /// masked.
     newest_generator: Option<InstanceId>,
     batch: Batch,
 }
@@ -92,8 +94,8 @@ struct Loaded {
 struct Batch {
     /// Retained revisions, newest first.
     revisions: Vec<Revision>,
-    /// How far back secrets are known: the oldest of `revisions`, and its time in Unix
-    /// milliseconds. `None` if `revisions` goes back to the stack's first revision.
+    /// The oldest revision whose secrets are known, and its time in Unix milliseconds. `None` if
+    /// the secrets of all revisions are known.
     horizon: Option<(Revision, u64)>,
     /// Digests of the template heads of `revisions` that still have to be scanned for secrets. A
     /// head is a template without its resources.
@@ -181,8 +183,8 @@ impl Redactor {
         result.ok()
     }
 
-    /// Reads and decodes a blob. Returns `None` if the blob was already read, or its revision has
-    /// just expired.
+    /// Reads and decodes a blob that this redactor has not seen yet. Returns `None` if the blob was
+    /// seen before, was just pruned with its revision, or cannot be read.
     fn new_blob<T>(
         &self,
         digest: Digest,

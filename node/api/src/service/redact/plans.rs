@@ -54,7 +54,8 @@ impl Api {
 }
 
 impl Redactor {
-    /// Masks the secrets in a preview, and drops every document except the text.
+    /// Masks the secrets in a preview. Keeps the text rendering of the plan, and drops all other
+    /// attached documents.
     pub(in crate::service) fn plan(&self, mut items: Vec<v1::PreviewItem>) -> Vec<v1::PreviewItem> {
         let mut text = Vec::new();
         items.retain_mut(|item| {

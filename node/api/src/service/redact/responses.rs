@@ -194,7 +194,8 @@ impl Redactor {
         }
     }
 
-    /// Redacts the definition of a group member, which is template source with evaluated functions.
+    /// Masks the secrets in a group member's definition. The definition is template source whose
+    /// function calls have been replaced by their results.
     pub(in crate::service) fn group_member(&self, member: &mut v1::Output) {
         if let Ok(mut definition) = serde_json::from_str(&member.json)
             && self.source(&mut definition, "")

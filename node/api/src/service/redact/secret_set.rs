@@ -69,8 +69,9 @@ impl SecretSet {
         self.matches(text).next().is_some() || self.occurs_encoded_in(text)
     }
 
-    /// Whether a base64 part of a MIME message contains a secret. Earlier releases stored such
-    /// messages without marking them as sensitive.
+    /// Returns whether `text` is a MIME message with a secret inside a base64-encoded part. This
+    /// check is needed because earlier releases stored such messages without marking them as
+    /// sensitive.
     fn occurs_encoded_in(&self, text: &str) -> bool {
         self.len > 0 && decoded_parts(text).any(|part| self.matches(&part).next().is_some())
     }

@@ -298,9 +298,9 @@ impl Masking<'_> {
                 }
             }
         }
-        // Mask the values of hidden parameters and of secret properties. Only the former are also
-        // searched for in other text (`collect` is `true`), because a secret property such as a map
-        // of HTTP headers contains ordinary strings too.
+        // Mask both hidden parameters and secret properties. Passing `true` also masks the values
+        // wherever else they appear. Do that only for hidden parameters, because a secret property,
+        // such as a map of HTTP headers, contains ordinary strings too.
         self.keys(properties, &hidden_keys, true);
         self.keys(properties, &secret_keys, false);
         for name in terraform_types {
@@ -308,8 +308,9 @@ impl Masking<'_> {
         }
     }
 
-    /// Masks the literals under any key that appears in no compiled definition of the Terraform
-    /// type, because such a key may be secret.
+    /// Masks the literal values of keys that are not known to be safe. For a Terraform type, only
+    /// compiled definitions show which keys are secret. A key that appears in none of them is
+    /// therefore treated as secret.
     fn uncompiled_keys(&mut self, type_name: &str, value: &mut Value) {
         match value {
             Value::Array(items) => {
@@ -344,8 +345,9 @@ impl Masking<'_> {
                     self.keys(item, keys, collect);
                 }
             }
-            // Skip a template that is embedded in a property. Inside a template, `keys` would match
-            // parameter declarations instead of values. `walk` masks embedded templates separately.
+            // This value is an embedded template. Skip it, because `keys` would match the
+            // template's parameter declarations instead of values. `walk` masks embedded templates
+            // separately.
             Value::Object(entries) if entries.contains_key(VERSION_KEYS[0]) => {}
             Value::Object(entries) => {
                 for (key, inner) in entries {

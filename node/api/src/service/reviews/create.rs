@@ -106,7 +106,8 @@ impl Api {
         Ok(entry)
     }
 
-    /// Checks that the cluster can store a review for the requested time, and returns that time.
+    /// Validates the requested lifetime of a review and returns the lifetime to use. 0 selects the
+    /// default. Also fails if the cluster's feature level does not support reviews.
     async fn check_review_lifetime(&self, lifetime_ms: u64) -> Result<u64, Status> {
         begin_read(&self.replica, false).await?;
         if self.replica.read(StateMachine::feature_level) < Feature::Namespaces.since() {
@@ -177,9 +178,11 @@ fn bind(
     Ok(())
 }
 
-/// Adds variables that are supplied at apply time instead of being stored with the review. Stored
-/// values take precedence. If an added value changes a non-ephemeral variable, the comparison with
-/// the plan record detects the change.
+/// Adds the variables that the caller supplies when applying a review. Values stored with the
+/// review take precedence.
+///
+/// The caller cannot alter a non-ephemeral variable this way, because the apply is checked against
+/// the reviewed plan.
 pub(super) fn add_variables(header: &mut v1::SubmitHeader, variables: Vec<v1::VariableSource>) {
     if let Some(configuration) = &mut header.configuration {
         configuration.variables.splice(..0, variables);

@@ -166,9 +166,11 @@ impl Api {
         )))
     }
 
-    /// Checks that only an administrator resolves an on-hold resource with a physical id, if the
-    /// namespace requires reviews. Supplying an id imports an object. That import cannot go through
-    /// a review, because a plan cannot resolve an on-hold resource.
+    /// In a namespace that requires reviews, allows only administrators to pass a physical id in a
+    /// `Resolve` request.
+    ///
+    /// Passing an id imports an object, which would normally need a review. No review is possible
+    /// here, because a plan cannot resolve a resource that is on hold.
     pub(in crate::service) async fn check_resolution(
         &self,
         request: &Request<v1::ResolveRequest>,
@@ -231,15 +233,18 @@ impl Api {
         Err(to_status(SubmitError::TooBusy(MAX_ATTEMPTS)))
     }
 
-    /// Plans a template, and fails with `refusal` if the plan is destructive. Otherwise applies
-    /// exactly that plan, so that any replacement that the plan did not predict waits for approval.
+    /// Applies a template without a review, provided that its plan destroys nothing. Otherwise
+    /// fails with the message `refusal`.
+    ///
+    /// The submission is bound to the checked plan. If an unexpected replacement comes up during
+    /// the apply, that replacement waits for approval.
     async fn submit_if_harmless(
         &self,
         mut received: ReceivedSubmission,
         refusal: &str,
     ) -> Result<SubmitOutcome, Status> {
-        // Turn off `in_full`, because that kind of preview omits internal resources, which must be
-        // checked too.
+        // An `in_full` preview hides internal resources. Turn that option off, because internal
+        // resources must be checked for destructive actions too.
         received.header.in_full = false;
         loop {
             let plan = collect(self.preview_as_leader(received.clone()).await?);

@@ -198,7 +198,8 @@ impl Api {
     }
 }
 
-/// Returns why `approver` may be the same person as the planner, if so.
+/// Prevents self-approval. Returns an error message if `approver` may be the same person who
+/// created the plan.
 fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
     let (review, name) = (&entry.review, &approver.name);
     let reason = if approver.key.is_empty() || entry.stored.planner.is_empty() {

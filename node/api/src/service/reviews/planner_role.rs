@@ -1,4 +1,5 @@
-//! Restricts the plans of callers who may plan, but may not read secrets or change anything.
+//! Restrictions for callers with the planner role, who may compute plans but may not read secrets
+//! or change anything.
 
 use anneal_planner::submit::{ReceivedSubmission, SubmitError};
 use anneal_policy::{Policy, Violation};
@@ -100,9 +101,11 @@ fn is_plan_only(header: &v1::SubmitHeader) -> bool {
     })
 }
 
-/// Checks that the namespace's policy sets a Unix user or forbids host access. Data sources,
-/// imports and file functions run during a plan. Without such a policy, a caller with only the
-/// planner role could run them with the member's own permissions.
+/// Checks that the namespace is isolated from the host: its policy must set a Unix user or forbid
+/// host access.
+///
+/// Planning runs data sources, imports and file functions. Without isolation, a caller with only
+/// the planner role could run them with the member's own permissions.
 fn check_isolation(namespace: &str, policy: &Policy) -> Result<(), Status> {
     if policy.user.is_some() || !policy.allows_host_access() {
         return Ok(());

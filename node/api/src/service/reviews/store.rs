@@ -1,6 +1,8 @@
-//! Stores each review as a small record, and its plan and inputs as a second record.
+//! Storage for plan reviews. Each review uses two records: a small record for its status, and
+//! another for its plan and inputs.
 //!
-//! Every write names the version that was read, so concurrent decisions cannot overwrite each other.
+//! Writes use compare-and-swap on the record's version, so concurrent decisions cannot overwrite
+//! each other.
 
 use anneal_proto::v1::{self, ReviewState};
 use anneal_resource::credentials;
@@ -33,10 +35,11 @@ pub(super) struct Entry {
     /// The review, with its state updated if it has expired or its stack has changed since
     /// planning.
     pub(super) review: v1::Review,
-    /// The rest of the stored record. `stored.review` is `None`, because its value was moved to
-    /// `review`.
+    /// The remaining fields of the stored review. `stored.review` is always `None`; use the
+    /// `review` field of this struct instead.
     pub(super) stored: v1::StoredReview,
-    /// The record's version, or 0 for a new review.
+    /// The version of the stored record at the time it was read, or 0 if the review is not stored
+    /// yet.
     pub(super) version: u64,
 }
 

@@ -65,7 +65,7 @@ pub(crate) fn status_reason(
     reasons.iter().map(coded).collect()
 }
 
-/// Builds the message that tells the operator how to release the stack's held actions.
+/// Builds the message that tells the operator how to approve the stack's pending actions.
 pub(crate) fn approvals_pending(view: &StackView<'_>) -> Message {
     Message::ApprovalsPending {
         stack: view.row.name.clone(),
@@ -88,7 +88,8 @@ pub(crate) fn sample_resources(
     all.filter(move |id| visited.insert(*id))
 }
 
-/// Returns a bounded sample of a stack's held instances, with their resources.
+/// Returns up to `MAX_RESOURCES_SCANNED` instances whose actions await approval, each with the id
+/// of its resource.
 fn held_instances(
     state: &StateMachine,
     stack: StackId,
@@ -98,8 +99,8 @@ fn held_instances(
         .filter_map(|(id, _)| Some((id, state.instance(id)?.row.resource)))
 }
 
-/// Names the resources that have failed or are on hold. Resources that need approval are also in
-/// the phase `on_hold`, but are left to [`approvals_pending`].
+/// Builds a message that names the stack's resources in `phase`, which is either failed or on hold.
+/// Skips resources that are on hold for an approval, because [`approvals_pending`] reports those.
 fn summarize_phase(state: &StateMachine, view: &StackView<'_>, phase: Phase) -> Option<Message> {
     let has_phase = |id| {
         state
@@ -185,7 +186,8 @@ fn missing_label(state: &StateMachine, stack: StackId) -> Option<Message> {
     ids.find_map(label_reason)
 }
 
-/// Returns the rule of the namespace's policy that delays the stack's actions.
+/// Returns a message if the namespace's policy delays the stack's actions. Either the limit on
+/// concurrent actions is reached, or no engine in the namespace's pool can run an action.
 fn policy_wait(state: &StateMachine, stack: StackId) -> Option<Message> {
     let policy = anneal_policy::Policy::of_stack(state, stack);
     action_limit(state, &policy).or_else(|| {
@@ -295,7 +297,8 @@ impl Api {
     }
 }
 
-/// Returns the resource name and the reason of a stack's first held action.
+/// Finds the stack's first action that awaits approval. Returns the resource's name and the reason
+/// why approval is needed.
 fn first_hold(state: &StateMachine, stack: StackId) -> Option<(Text, Message)> {
     let (id, reason) = state.held_after(stack, InstanceId(0)).next()?;
     let owner = state.resource_brief(state.instance(id)?.row.resource)?;

@@ -26,7 +26,8 @@ use crate::{
     status::{status, to_status},
 };
 
-/// Header that marks a delegated plan. The value is `preview` or `apply`.
+/// Header that the leader sets when it asks another member to compute a plan. The value is
+/// `preview` or `apply`.
 const STEP: &str = "anneal-plan-step";
 /// Header with the time of the stack's last complete drift check, which only the leader knows.
 const OBSERVED_MS: &str = "anneal-observed-ms";
@@ -90,7 +91,8 @@ impl Api {
         items.map_err(to_status)
     }
 
-    /// Has a member on `host` verify the reviewed plan, and commits the change.
+    /// Asks a member on `host` to plan again and check the result against the reviewed plan. Then
+    /// commits the change that the member returns.
     pub(super) async fn apply_on_host(
         &self,
         submitter: &Submitter,
@@ -102,8 +104,8 @@ impl Api {
                 let outcome = submitter.commit_delegated(&received, items).await;
                 outcome.map_err(to_status)
             }
-            // This request may be a retry of an attempt that was committed. Its plan is then stale
-            // because of that very commit, so return the original outcome instead of the error.
+            // An earlier attempt of this request may have been committed, which would make the plan
+            // look stale now. If so, return that attempt's outcome instead of the error.
             Err(error) => {
                 let outcome = submitter.committed_outcome(&received).await;
                 outcome.map_err(to_status)?.ok_or(error)
@@ -174,7 +176,7 @@ fn host_unreachable(stack: &str, host: &PlanningHost) -> Status {
     status(Code::FailedPrecondition, "host_unreachable", &message)
 }
 
-/// Converts a submission of a configuration back to the chunks in which the submission arrived.
+/// Splits a received Terraform submission into upload chunks again, for sending to another member.
 fn chunks(received: &ReceivedSubmission) -> ForwardedChunks {
     let mut documents: Vec<(Kind, &str, Bytes)> = Vec::new();
     for (name, data) in &received.files {

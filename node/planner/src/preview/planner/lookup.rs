@@ -140,8 +140,8 @@ impl<'a> Planner<'a> {
         self.registry.schema(type_name)
     }
 
-    /// Returns whether the provider configurations of the two bodies target different locations,
-    /// such as different regions.
+    /// Returns whether the new definition would place the object in another location, such as
+    /// another region. Compares the provider configurations in the applied and desired definitions.
     pub(in crate::preview) fn changes_location(
         &self,
         type_name: &str,

@@ -20,9 +20,10 @@ pub(crate) struct StackVersion {
     pub(super) policy_version: u64,
 }
 
-/// For each stack, the latest version that is known to contain no declaration or object that the
-/// policy forbids. An entry never becomes wrong, because new objects are created only from the
-/// declarations that were checked.
+/// Caches the latest version of each stack that is known to satisfy its namespace's policy.
+///
+/// A cached version stays compliant, because any new object comes from a declaration that was
+/// already checked.
 #[derive(Default)]
 pub(crate) struct CompliantStacks(Mutex<HashMap<StackId, StackVersion>>);
 
@@ -38,9 +39,11 @@ impl CompliantStacks {
         is_compliant
     }
 
-    /// Marks `revision` of `stack` as compliant without a scan. The caller has checked the change
-    /// that created `revision` against the compliant version `base`. Has no effect if another
-    /// change was committed in between.
+    /// Records that the new `revision` of `stack` satisfies the namespace's policy, without
+    /// scanning its resources.
+    ///
+    /// `base` must be compliant, and the caller must have checked the change from `base` to
+    /// `revision`. Has no effect unless `revision` directly follows `base`.
     pub(crate) fn advance(&self, base: StackVersion, stack: StackId, revision: Revision) {
         if (stack, revision) == (base.stack, Revision(base.revision.0 + 1)) {
             self.insert(StackVersion { revision, ..base });

@@ -8,9 +8,11 @@ use anneal_proto::v1;
 use super::ConstraintCheckers;
 use crate::submit::error::problem_to_proto;
 
-/// Valid Heat constraints that must not be reported as misspelled even if no provider checks them.
-/// Lists the names without a service prefix, and the names of services that a provider may support
-/// only in part.
+/// Valid Heat constraint names, listed so that they are not reported as typos when no provider
+/// checks them.
+///
+/// Two kinds of names are needed: those without a service prefix such as `nova.`, and those of
+/// services that a provider may support only in part.
 const HEAT_CONSTRAINTS: &str = "cron_expression expiration iso_8601 json_string test_constr timezone \
     barbican.container barbican.secret designate.zone keystone.domain keystone.group \
     keystone.project keystone.region keystone.role keystone.service keystone.user \

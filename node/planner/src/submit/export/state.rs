@@ -18,8 +18,9 @@ pub struct ExportedState {
     pub(crate) imports: Vec<v1::Import>,
     /// The `resource_data` of each completed resource, as a JSON object.
     pub(crate) resource_data: BTreeMap<String, Bytes>,
-    /// The members of each exported group, in the hidden parameters that store group state. The
-    /// compiler reads these values as if a previous revision had stored them.
+    /// The members of each exported group, encoded as hidden stack parameters. Anneal normally
+    /// stores group state in this form, so the compiler treats the values as those of a previous
+    /// revision.
     pub(crate) groups: ParameterValues,
     /// The state file whose objects a Terraform configuration imports.
     pub terraform_state: Option<Bytes>,
@@ -82,8 +83,9 @@ impl ExportedState {
         }));
         let type_name = resource["type"].as_str().unwrap_or_default();
         if is_deployment_group(type_name) {
-            // The export lists this deployment group without members, as earlier releases did.
-            // Record that the group must remain a single resource.
+            // Earlier releases exported a deployment group as a single resource, without members.
+            // This export has that form, so record that the group must not be expanded into
+            // members.
             let state = json!({ "single": true });
             self.store(format!("{GROUP_STATE_PREFIX}{path}"), state);
         }
@@ -99,10 +101,12 @@ impl ExportedState {
         }
     }
 
-    /// Derives the property that determines a group's members, such as `count`, from the exported
-    /// `members`, and stores it as already resolved. If the property refers to another resource,
-    /// the first revision would otherwise have no members, and they would later be created instead
-    /// of adopted.
+    /// Infers a group's size property, such as `count`, from its exported `members`, and stores the
+    /// value for the compiler.
+    ///
+    /// If the property refers to another resource, its value is unknown in the first revision.
+    /// Without the stored value, the group would start empty, and its members would later be
+    /// created instead of adopted.
     fn resolve_size(
         &mut self,
         path: &str,
