@@ -28,8 +28,8 @@ pub(super) enum Operation {
 impl Operation {
     /// All operations, in execution order.
     ///
-    /// The operations run on the same stack, which is reset to the base template before each
-    /// update. This order keeps the number of resources that those resets must change small.
+    /// The operations share a stack, which must be reset to the base template before each update.
+    /// The largest update comes last, so the resets change only a few resources.
     pub(super) const ALL: [Self; 6] = [
         Self::Create,
         Self::UpdateOne,

@@ -45,7 +45,8 @@ const THREADS: [(&str, &str); 4] = [
     ("jemalloc_bg", "releasing memory"),
 ];
 
-/// Substrings of function names, mapped to their stages. The first match wins.
+/// Rules for attributing profiler samples to processing stages, as `(substring of a function name,
+/// stage)`. The first match wins.
 const FUNCTIONS: [(&str, &str); 25] = [
     ("codec::command::decode", "apply: decode"),
     ("codec::row::encode", "apply: encode rows"),

@@ -90,8 +90,9 @@ fn restart(testbed: &mut Testbed) -> Result<(Duration, Duration), String> {
     let start = Instant::now();
     testbed.cluster.members[position].restart();
     let show = ["stack", "show", STACK];
-    // `poll_until` reports when the successful attempt began, but the CLI retries internally and
-    // may spend part of that attempt waiting. So read the clock after the attempt has returned.
+    // Ignore the time that `poll_until` returns, and read the clock afterwards. `poll_until`
+    // returns the start of the successful attempt. That can be too early, because the CLI may wait
+    // and retry within a single attempt.
     testbed.poll_until("the restarted member serves reads", start, || {
         Ok(testbed.json_from(position, &show).is_ok().then_some(()))
     })?;
@@ -137,7 +138,8 @@ fn kill_leader(testbed: &mut Testbed) -> Result<Duration, String> {
     Ok(recovery_time)
 }
 
-/// Returns the incarnation of the live engine on the member at `position`.
+/// Returns the incarnation number of the engine on the member at `position`, or `None` if the
+/// engine has no live lease. The number changes when a restarted engine registers.
 fn incarnation(testbed: &Testbed, position: usize) -> Result<Option<u64>, String> {
     let address = testbed.cluster.members[position].address();
     let engines = testbed.json(&["engine", "list"])?;
@@ -168,8 +170,8 @@ fn kill_engine(testbed: &mut Testbed) -> Result<Duration, String> {
         let Some(name) = lost.and_then(|event| event["resource"].as_str()) else {
             return Ok(None);
         };
-        // Wait for the lost action to run again. No probe precedes the retry, because this type has
-        // no external object.
+        // Wait until the interrupted action runs again. Anneal normally reads the object's state
+        // before a retry. `OS::Heat::Delay` has no external object, so that read is skipped.
         let shown = testbed.json(&["resource", "show", "slow", name])?;
         let runs = ["in_flight", "settled"].map(|phase| shown["phase"] == phase);
         Ok(runs.contains(&true).then_some(()))

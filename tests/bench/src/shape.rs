@@ -90,8 +90,9 @@ impl Shape {
 
     /// Renders the template as single-line JSON, which is also valid YAML.
     ///
-    /// `change` selects the resources whose property value differs from the base template.
-    /// `Shape::Group` instead grows by that number of members, unless `change` is `Change::All`.
+    /// `change` selects the resources that get a different property value than in the base
+    /// template. `Shape::Group` is special: unless `change` is `Change::All`, the group gains as
+    /// many members as `change` would have modified.
     pub(super) fn template(self, size: usize, change: Change) -> String {
         if self == Self::Group {
             return group_template(size, change);

@@ -82,7 +82,8 @@ impl Project {
         write_executable(package.join("terraform-provider-rehearsal"), script);
     }
 
-    /// Resolves a path from the root module. Paths that start with `../` are temporary too.
+    /// Returns the path of `name`, relative to the root module's directory. A name that starts with
+    /// `../` is outside the module, but still inside the test's temporary directory.
     pub fn path(&self, name: &str) -> PathBuf {
         match name.strip_prefix("../") {
             Some(name) => self.dir.path().join(name),

@@ -45,8 +45,8 @@ pub struct Fault {
 pub(crate) struct FaultEffects {
     pub(crate) before: Option<u16>,
     pub(crate) after: Option<u16>,
-    /// A custom response body for a request that is failed without being executed. `before` holds
-    /// the status of that response.
+    /// The response body to send if the fault rejects the request without executing it. The
+    /// `before` field holds the HTTP status.
     pub(crate) body: Option<Value>,
     pub(crate) ignores_filters: bool,
     pub(crate) page_size: Option<usize>,

@@ -185,9 +185,9 @@ pub struct BlueprintGenerator<'a> {
     /// Whether to generate dependency chains, in which each resource depends on the previous
     /// resource. Each new revision of such a stack then edits most of its resources.
     pub chains: bool,
-    /// Whether generated resources may set `stateful` and `allow_destructive_repair`. These
-    /// settings override the type's and the stack's defaults for when destroying an object needs
-    /// approval.
+    /// Whether generated resources may override the rules for when destroying an object needs
+    /// approval. `stateful` overrides the resource type's default, and `allow_destructive_repair`
+    /// overrides the stack's default.
     pub consent: bool,
 }
 

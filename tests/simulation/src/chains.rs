@@ -13,8 +13,8 @@ use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
 use crate::invariants::{Violation, violated};
 use crate::reference::ReferenceModel;
 
-/// Returns whether the instance is assigned an update that follows other actions in a chunk, a
-/// batch of actions that an engine runs in dependency order.
+/// Returns whether the instance is assigned an update as part of a batch, and that update is not
+/// the batch's first action. An engine runs such a batch (a chunk) in dependency order.
 pub fn is_follower(row: &InstanceRow) -> bool {
     row.assignment.as_ref().is_some_and(|it| {
         it.action == Action::Update && it.chunk.is_some_and(|(_, position)| position > 0)
@@ -33,12 +33,11 @@ pub fn is_success(action: Action, result: &ActionResult) -> bool {
     }
 }
 
-/// Checks whether an engine may run an update that is a later step of a chunk, now that the earlier
-/// steps have produced `inputs`.
+/// Returns why an engine must decline a batched update, or `None` if the update may run.
 ///
-/// Returns a reason to decline if the inputs differ from those that the assignment expects, or have
-/// already been applied. Returns `None` if the update may run. The reason also serves as a label in
-/// the coverage statistics.
+/// The update was assigned before the earlier actions in its batch had produced `inputs`. The
+/// engine declines if `inputs` are not the values that the assignment expected, or if the object is
+/// already up to date with them. The returned reason is also a label in the coverage statistics.
 pub fn decline_reason(
     model: &ReferenceModel,
     row: &InstanceRow,
@@ -53,9 +52,10 @@ pub fn decline_reason(
     }
 }
 
-/// Checks that the last log entry was allowed to assign the update of instance `id` behind other
-/// actions in a chunk (a batch that an engine runs in dependency order). `before` and `after` are
-/// the states around that entry.
+/// Checks that the update of instance `id` was eligible for batching.
+///
+/// The last log entry queued this update behind other actions in a batch, which an engine runs in
+/// dependency order. `before` and `after` are the states before and after that entry.
 pub fn check_follower(
     before: &ReferenceModel,
     after: &ReferenceModel,

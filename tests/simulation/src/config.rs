@@ -40,11 +40,11 @@ pub struct Config {
     pub level: u32,
     /// The step at which the cluster is upgraded to the newest feature level.
     pub upgrade_at_step: Option<usize>,
-    /// The weight with which the simulation picks a disruptive step, relative to the other kinds of
-    /// step. Such steps disrupt engines, expire leases or modify objects outside of Anneal.
+    /// How often the simulation picks a disruptive step, as a weight relative to the other kinds of
+    /// step. Disruptive steps inject engine faults, expire leases or modify objects outside Anneal.
     pub disruption: u64,
-    /// Whether the run uses dense dependency graphs and a very low `per_entry` limit, so that the
-    /// state machine needs many log entries to work through its queues.
+    /// Whether changes take many log entries to propagate through a stack. If set, dependency
+    /// graphs are dense and `per_entry`, the limit on work per log entry, is very low.
     pub deep: bool,
     /// Whether operators import existing objects.
     pub imports: bool,
@@ -55,9 +55,10 @@ pub struct Config {
     pub signals: bool,
     /// Whether operators abandon stacks, check stacks and mark objects unhealthy.
     pub operations: bool,
-    /// Whether the run exercises consent for destructive actions. Providers may then falsely demand
-    /// a replacement or report an object as missing, and changes also come from plans, automatic
-    /// revisions and approvals.
+    /// Whether the run tests that objects are destroyed only with a user's consent.
+    ///
+    /// If set, providers may falsely demand a replacement or report an object as missing. The run
+    /// also generates plans, automatic revisions and approvals.
     pub consent: bool,
     /// Whether most plans prescribe the exact actions and their order, as Terraform plans do.
     pub dictated_actions: bool,
@@ -186,9 +187,10 @@ impl Config {
         self
     }
 
-    /// Makes most resource types behave like Terraform plugins: a call keeps running after its
-    /// engine dies, and only the host that started the call can determine the outcome. Also starts
-    /// the cluster at the newest feature level, which such calls require.
+    /// Makes most resource types behave like Terraform plugins, whose calls keep running after the
+    /// engine dies. Only the host that started such a call can determine the outcome.
+    ///
+    /// This behaviour needs the newest feature level, so the cluster starts at that level.
     pub fn with_calls_that_outlive_engines(mut self, seed: u64) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         let mut rng = SimRng::new(seed ^ 0x0417);
@@ -214,8 +216,9 @@ impl Config {
     pub fn with_scoped_ids(mut self) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
-            // Enable probes too. Without them, an operator would resolve a lost call by supplying
-            // the object's id, and such an id has no scope.
+            // Enable `can_probe`, so that the provider determines the outcome of an interrupted
+            // call. Otherwise an operator would have to supply the object's id, which would lack
+            // the scope that makes the id unique.
             (kind.scoped_ids, kind.id_is_name, kind.can_probe) = (true, false, true);
         }
         self
@@ -230,8 +233,10 @@ impl Config {
         self
     }
 
-    /// Exercises consent for destructive actions. Adds plans, automatic revisions, opt-ins,
-    /// approvals, and providers that falsely demand a replacement or report an object as missing.
+    /// Sets up the run to test that objects are destroyed only with a user's consent.
+    ///
+    /// The run generates plans, automatic revisions, approvals, and settings that allow destruction
+    /// in advance. Providers sometimes falsely demand a replacement or report an object as missing.
     ///
     /// Most runs also get cascading replacements, renames, objects marked as unhealthy, imports or
     /// hooks. Every fifth run upgrades the cluster's feature level partway through.
@@ -273,9 +278,11 @@ impl Config {
         }
     }
 
-    /// Sets up the run so that the leader often assigns a chain of dependent updates as a single
-    /// batch (a chunk). Depending on `seed`, also enables hooks and signals, consent, or plans that
-    /// prescribe exact actions.
+    /// Sets up the run to test batched updates. The leader often assigns a whole chain of dependent
+    /// updates to an engine at once, as a chunk.
+    ///
+    /// Some seeds add another feature: hooks and signals, consent for destructive actions, or plans
+    /// that list the exact actions to run.
     pub fn with_chains(mut self, seed: u64) -> Self {
         let mut rng = SimRng::new(seed ^ 0xc4a1);
         if rng.percent(40) {
@@ -318,8 +325,9 @@ impl Config {
         self
     }
 
-    /// For every seventh seed, lowers the cluster's limit on resources per stack to half of the
-    /// largest generated stack, so that some changes exceed the limit.
+    /// For every seventh seed, tests the rejection of oversized stacks. Lowers the cluster's limit
+    /// on resources per stack to half of `max_stack_size`, so that some generated changes exceed
+    /// the limit.
     fn maybe_lower_resource_limit(mut self, seed: u64) -> Self {
         if seed % 7 == 3 {
             self.max_resources = self.max_stack_size.div_ceil(2);
@@ -327,9 +335,11 @@ impl Config {
         self
     }
 
-    /// For every sixth seed, makes the dependency graphs dense and lets each log entry process only
-    /// a few queued items. Changes, engine failures and restarts then occur while the state machine
-    /// is still notifying dependents of earlier changes.
+    /// For every sixth seed, slows down the propagation of changes: dependency graphs are dense,
+    /// and each log entry processes only a few queued items.
+    ///
+    /// This tests new changes, engine failures and restarts that occur while dependents are still
+    /// being notified of an earlier change.
     fn maybe_deepen(mut self, seed: u64) -> Self {
         if seed % 6 != 5 {
             return self;

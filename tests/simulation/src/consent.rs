@@ -1,9 +1,11 @@
-//! Checks two invariants about consent. First, no stateful object is deleted or replaced without
-//! consent. Second, a change that a user submits without a plan never waits for approval, unless
-//! drift or an automatic change affects the same resource.
+//! Checks two invariants about consent, which is a user's permission to destroy an object.
 //!
-//! The checker, `ConsentOracle`, derives consent independently from the commands in the log. The
-//! checker must not read the state machine's own consent records (the stored causes and approvals).
+//! First, an object that holds data (a stateful object) is never deleted or replaced without
+//! consent. Second, a change submitted without a plan never waits for approval, unless drift or an
+//! automatic change affects the same resource.
+//!
+//! `ConsentOracle` derives consent from the commands in the log. To stay independent, the checker
+//! must not read the causes and approvals that the state machine stores.
 
 mod ledger;
 
@@ -42,8 +44,8 @@ pub struct ConsentOracle {
     in_use: BTreeSet<InstanceId>,
     /// Resources whose stateful object was reported missing, and has not been recreated yet.
     recreating: BTreeSet<ResourceId>,
-    /// Instances that are no longer needed and are cleared for deletion. An instance is added once
-    /// its deletion has consent or needs no consent, and stays cleared even if that changes later.
+    /// Obsolete instances that may be deleted without a violation, because their deletion had
+    /// consent or needed none. An instance stays in this set even if that consent later expires.
     released: BTreeSet<InstanceId>,
 }
 
@@ -108,9 +110,10 @@ impl ConsentOracle {
         let was_stateful = old.is_none_or(|old| is_stateful(entry.before, old, world));
         let is_current = row.role == Role::Current;
         let was_current = old.is_some_and(|it| it.role == Role::Current);
-        // An object that was reported missing may in fact still exist, and a failed attempt to
-        // recreate it may have found the original. The new instance then refers to the original
-        // object, so destroying it needs consent too.
+        // Normally, destroying an instance needs consent only if its create succeeded. Recreating
+        // an object that was reported missing is an exception. The report may have been false, and
+        // the failed create may have found the original object. Destroying the new instance would
+        // then destroy the original.
         let is_suspect = was_current && row.seen_present && self.recreating.contains(&row.resource);
         let needs_consent = (self.in_use.contains(&id) || is_suspect)
             && was_stateful
@@ -163,9 +166,9 @@ fn is_stateful(model: &ReferenceModel, row: &InstanceRow, world: &World) -> bool
     model.policy(row.resource).stateful.unwrap_or(by_type)
 }
 
-/// Returns whether the log entry shows that an object has vanished: the entry removes a current
-/// instance whose object once existed, although the resource is still declared and no delete had
-/// begun.
+/// Returns whether the log entry removed the instance because its object vanished unexpectedly. The
+/// instance must have been current, and its object must once have existed. The resource must still
+/// be declared, and no delete may have begun.
 fn is_lost(entry: &Entry, id: InstanceId) -> bool {
     let old = entry.before.instances[&id];
     !entry.after.instances.contains_key(&id)
@@ -197,8 +200,9 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     if is_lost(entry, id) || (is_observed && is_repaired) {
         ledger.record_drift(name);
     }
-    // The resource's actions may also legitimately wait for approval in two other cases: the repair
-    // of earlier drift starts now, or the object's state is unknown and a probe may reveal drift.
+    // `disturbed` lists the resources whose actions may wait for approval without that being a
+    // violation. Add this resource if the repair of earlier drift starts now. Also add it if the
+    // object's state is unknown, because reading the object may reveal drift.
     let is_unknown = new.is_some_and(|it| it.observed == ObservedState::Unknown && it.seen_present);
     if (old.drift.is_some() && is_repaired) || is_unknown {
         ledger.disturbed.insert(name.clone());
@@ -211,8 +215,8 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     }
 }
 
-/// Checks that no row contains consent data. Until the feature level enables consent, the cluster
-/// must write the same rows as the previous release.
+/// Checks that no row stores approvals or other consent data. Applies while the cluster's feature
+/// level predates consent, because the rows must then match those of the previous release.
 fn check_no_consent_is_stored(model: &ReferenceModel) -> Result<(), Violation> {
     let is_empty = (model.stacks.values()).all(|row| row.consent == Default::default())
         && (model.instances.values()).all(|row| row.consent == Default::default())

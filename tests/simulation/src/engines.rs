@@ -39,7 +39,7 @@ pub struct Faults {
     pub stale: u64,
     /// An injected error is permanent.
     pub permanent: u64,
-    /// An abandoned call takes effect after its deadline.
+    /// A provider call takes effect after its deadline, when the engine has stopped waiting.
     pub overrun: u64,
     /// A delivered report stays in the queue and is delivered again later.
     pub duplicate_report: u64,
@@ -68,14 +68,14 @@ pub struct RunningAssignment {
     /// The assignment's fencing token.
     pub token: Token,
     pub action: Action,
-    /// The chunk number and the position within the chunk, if the assignment is part of a chunk.
+    /// `(chunk number, position)` if the assignment is in a chunk, an ordered batch of actions.
     pub chunk: Option<(u32, u32)>,
     /// The call's deadline, on the state machine's clock.
     pub not_after_ms: u64,
     pub stage: AssignmentStage,
     /// The provider call, once it has been prepared.
     pub call: Option<Call>,
-    /// Digests of the attribute values used to evaluate the definition.
+    /// Digests of the values that this resource's definition read from other resources.
     pub inputs: Vec<Input>,
     /// The desired properties, which a probe compares with the actual object.
     pub target: Option<ObjectProperties>,
@@ -136,7 +136,7 @@ impl Engine {
         }
     }
 
-    /// Runs the next stage of the action on `instance`. `reference` models the engine's replica.
+    /// Advances the action on `instance` by one stage. `reference` is this engine's view of state.
     pub fn step(
         &mut self,
         instance: InstanceId,
@@ -226,8 +226,8 @@ impl Engine {
         }
     }
 
-    /// Returns why an action in a chunk (an ordered batch) cannot start, or `None` if it can.
-    /// Checks the action's prerequisites both inside and outside the chunk.
+    /// Returns why a batched action cannot start yet, or `None` if it can. A delete waits for
+    /// dependents, and a create or update for dependencies, whether in the batch or not.
     fn check_chunk_dependencies(
         &self,
         instance: InstanceId,
@@ -338,8 +338,8 @@ impl Engine {
                     .flatten()
             });
         let key = row.effect.as_ref().map_or(0, |effect| effect.key);
-        // A probe knows which properties the lost action was applying only if the input values have
-        // not changed since. Compare fingerprints to find out.
+        // A probe compares the object with the properties that an interrupted action was applying.
+        // Those can be recomputed only if the inputs still have the same fingerprint.
         let used = fingerprint(digest, &definition.references, &inputs);
         let target = row
             .effect
@@ -485,11 +485,11 @@ pub struct EngineEnv<'a> {
 }
 
 impl EngineEnv<'_> {
-    /// Completes any lost calls for the same instance before `next` runs. Applies only to providers
-    /// whose calls keep running after their engine is lost.
+    /// Before the call `next` runs, finishes the calls that a dead engine left running for the same
+    /// instance. Applies only to providers whose calls outlive their engine.
     ///
-    /// Only the host that made a lost call can wait for it to finish. Attempting the same change
-    /// from another host is recorded as a violation.
+    /// Only the host that started such a call can wait for it. If `next` attempts the same change
+    /// from another host, a violation is recorded.
     pub fn complete_lost_calls(&mut self, next: &Call) {
         if !self.world.kinds[next.kind].outlives_engine {
             return;
@@ -516,8 +516,8 @@ impl EngineEnv<'_> {
     }
 }
 
-/// Identifies the change that `call` attempts. Returns the last segment of the idempotency key,
-/// which all retries of that change share.
+/// Returns an identifier that all attempts at the same change share: the last segment of the call's
+/// idempotency key.
 fn effect_of(call: &Call) -> Option<&str> {
     call.key.rsplit('/').next()
 }

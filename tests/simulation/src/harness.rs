@@ -27,7 +27,8 @@ pub struct RunResult {
     pub entries: u64,
 }
 
-/// Creates the dispatcher for a history, or returns `None` to use the simulation's random leader.
+/// A function that creates the dispatcher, which assigns work to engines during a simulation run.
+/// If the function returns `None`, the simulation assigns work at random.
 pub type DispatcherFactory = fn(&Config) -> Option<Box<dyn SimDispatcher>>;
 
 /// Catches a panic without printing it, because shrinking repeats the same panic hundreds of times.
@@ -49,7 +50,8 @@ fn catch_quietly<T>(work: impl FnOnce() -> T) -> std::thread::Result<T> {
     result
 }
 
-/// Runs `steps` and then the final phase. A panic is reported as a violation.
+/// Runs a simulation: executes `steps`, then turns off faults and checks that the cluster
+/// converges. A panic is reported as a violation.
 fn run(
     seed: u64,
     config: &Config,

@@ -140,9 +140,10 @@ fn check_references(rows: &Rows, model: &ReferenceModel) -> Result<(), Violation
             | RowKey::Retry(RetrySubject::Instance(id)) => model.instances.contains_key(id),
             RowKey::Retry(RetrySubject::Resource(id)) => model.resources.contains_key(id),
             RowKey::Revision(stack, _) => model.stacks.contains_key(stack),
-            // An undo row (rollback data) normally belongs to a stored revision. The row may also
-            // be left over from an expired revision, because cleanup is gradual. In that case all
-            // older revisions must be gone too, since revisions expire oldest first.
+            // An undo row holds the rollback data of a revision, so that revision should exist.
+            // However, undo rows are cleaned up gradually and can outlive an expired revision.
+            // Revisions expire oldest first, so accept such a row only if no older revision
+            // remains.
             RowKey::Undo(stack, revision, _) => {
                 let kept =
                     RowKey::Revision(*stack, Revision(0))..RowKey::Revision(*stack, *revision);
@@ -207,9 +208,10 @@ fn check_unique_physical_ids(model: &ReferenceModel) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that `predecessor` is unset on resources that are no longer declared. The field holds an
-/// earlier definition to fall back to if the declared definition fails, so such resources have no
-/// use for it.
+/// Checks that a resource has no `predecessor` once it is no longer declared.
+///
+/// `predecessor` is the definition to fall back to if applying the declared definition fails.
+/// Without a declared definition, no fallback is needed.
 fn check_predecessors(model: &ReferenceModel) -> Result<(), Violation> {
     for (id, row) in &model.resources {
         if row.predecessor.is_some() && !model.is_desired(*id) {
@@ -330,8 +332,9 @@ fn check_content_references(rows: &Rows) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that a resource settles immediately when it needs no action, that is, when its current
-/// instance is healthy and has the desired fingerprint.
+/// Checks that a resource that needs no action is marked as settled without delay. A resource needs
+/// no action if its current instance is healthy and already matches the desired definition and
+/// inputs.
 fn check_settles_immediately(model: &ReferenceModel) -> Result<(), Violation> {
     for (id, row) in &model.resources {
         let free = model
@@ -363,7 +366,8 @@ fn check_settles_immediately(model: &ReferenceModel) -> Result<(), Violation> {
     Ok(())
 }
 
-/// Checks that no action started on an instance while one of its dependents had an action running.
+/// Checks that no action starts on an instance while an action is running on any of its dependents.
+/// Probes, which only read an object, are exempt.
 pub fn check_running_actions(model: &ReferenceModel) -> Result<(), Violation> {
     let flight = |id: &InstanceId| {
         let assignment = model.instances.get(id)?.assignment.as_ref()?;

@@ -1,8 +1,8 @@
-//! Runs the state machine through seeded random histories and checks its invariants after every log
-//! entry. The entry point is [`harness::check_seeds`].
+//! Runs the state machine through random, seeded sequences of events (histories), and checks its
+//! invariants after every log entry. The entry point is [`harness::check_seeds`].
 //!
-//! The tests are in `anneal-statemachine`, which uses the simulation's random leader, and in
-//! `anneal-node`, which plugs in the real dispatcher through the `SimDispatcher` trait.
+//! The tests are in two other crates. In `anneal-statemachine`, the simulation assigns work to
+//! engines at random. `anneal-node` plugs in the real dispatcher through the `SimDispatcher` trait.
 
 #![allow(missing_docs, reason = "this crate is not a public API")]
 

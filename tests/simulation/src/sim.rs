@@ -52,8 +52,8 @@ pub struct Sim {
     pub config: Config,
     /// The state machine under test.
     pub machine: MachineUnderTest,
-    /// A second state machine that is periodically reloaded from the rows and must produce
-    /// identical results.
+    /// A second state machine that applies the same commands, but is periodically rebuilt from the
+    /// persisted rows, as after a restart. Both state machines must produce identical results.
     twin: Option<MachineUnderTest>,
     /// The rows as a store would persist them.
     pub rows: Rc<Rows>,
@@ -94,7 +94,8 @@ pub struct Sim {
     pub leader: Option<DispatcherState>,
 }
 
-/// Wall-clock time at the start of every history. The value is arbitrary.
+/// Wall-clock time at which every simulation run starts, in milliseconds since the Unix epoch. The
+/// value is arbitrary.
 const WALL_BASE_MS: u64 = 1_700_000_000_000;
 
 impl Sim {
@@ -251,8 +252,9 @@ impl Sim {
         check_state(&self.rows, &after)?;
         check_running_actions(&after)?;
         compare(&self.machine, &after)?;
-        // An instance's dependencies can change without a provider call when its resource settles.
-        // Copy them to the simulated world, which uses them to check the order of calls.
+        // The simulated world uses each object's dependencies to check the order of provider calls.
+        // When a resource settles, its dependencies can change without any call, so the world would
+        // not notice. Collect the current dependencies to pass them on.
         let dependency_updates: Vec<_> = after
             .settled
             .iter()
@@ -264,8 +266,9 @@ impl Sim {
                 ))
             })
             .collect();
-        // A single entry can settle an instance and then unsettle it again by applying a queued
-        // change. The list above misses such instances, so collect their dependencies too.
+        // `dependency_updates` covers only instances that are settled now. An instance can also
+        // settle and then be unsettled by a queued change, all within the same log entry. Collect
+        // the dependencies of those instances too.
         let briefly_settled: Vec<_> = match &command.kind {
             CommandKind::Advance => after
                 .instances
@@ -366,8 +369,9 @@ impl Sim {
         }
     }
 
-    /// Tells the simulated world which cases to exempt from its checks: retained objects, and
-    /// objects that may be deleted before their dependents.
+    /// Records legitimate exceptions, so that the simulation's checks do not report them as
+    /// violations. Examples are an object that is deliberately left in place, and an object that
+    /// may be deleted before its dependents.
     fn record_exceptions(&mut self, old: &Rows) {
         self.record_plan_coverage();
         let after = ReferenceModel::new(&self.rows, self.now_ms);
@@ -393,9 +397,9 @@ impl Sim {
                     ..
                 }
             );
-            // In a delete-before-create replacement, the object may be deleted while it has
-            // dependents. Keep that exemption once the delete has begun, even if the desired state
-            // changes, because the dependents are already detached.
+            // Deleting an object that still has dependents is normally a violation. Allow it for a
+            // delete-before-create replacement. Once the delete has begun, the dependents are
+            // already detached, so keep allowing it even if the desired state changes.
             if first || after.deletes_before_create(*id) {
                 self.world.early_delete_allowed.insert(id.0);
             } else if row.assignment.is_none() && !row.delete_begun {
@@ -424,8 +428,8 @@ impl Sim {
         }
     }
 
-    /// Returns whether the last log entry applied a part of a multi-entry change that sets the
-    /// deletion policy of resource `name` to `retain`.
+    /// Returns whether the last log entry set the deletion policy of resource `name` to `retain`.
+    /// Considers only staged changes, which are applied gradually over several log entries.
     fn retained_by_staged_change(&self, old: &Rows, name: &str) -> bool {
         self.applied_staged_items(old, name).any(|staged| {
             let desired = staged.desired.as_ref();
@@ -434,8 +438,9 @@ impl Sim {
         })
     }
 
-    /// Returns the rows of multi-entry (staged) changes that concern resource `name` and that the
-    /// last log entry applied. `old` holds the rows from before that entry.
+    /// Returns the staged changes to resource `name` that the last log entry applied. A large
+    /// change is stored (staged) first, and then applied over several entries. `old` holds the rows
+    /// from before the last entry.
     fn applied_staged_items<'o>(
         &'o self,
         old: &'o Rows,
@@ -486,7 +491,8 @@ impl Sim {
         )
     }
 
-    /// Checks that the desired state of each stack without pending changes matches its declaration.
+    /// Checks that the state machine stores exactly the resources that the simulated user declared
+    /// for each stack. Skips stacks whose changes are still being processed.
     pub fn check_declared(&self) -> Result<(), Violation> {
         let model = self.reference();
         for (id, row) in &model.stacks {

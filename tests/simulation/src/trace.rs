@@ -1,4 +1,4 @@
-//! Formats a failing history as a readable trace of entries, outcomes and row changes.
+//! Formats a failed simulation run as a readable trace of log entries, outcomes and row changes.
 
 use anneal_statemachine::command::{CommandKind, Difference};
 use anneal_statemachine::outcome::Outcome;

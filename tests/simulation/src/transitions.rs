@@ -80,8 +80,8 @@ fn check_rejection_writes(applied: &Applied) -> Result<(), Violation> {
         return Ok(());
     }
     for change in &applied.rows {
-        // A rejected command may only store its outcome, with one exception: rejecting a
-        // multi-entry change also deletes the parts that were already stored.
+        // A rejected command may write only the row that records the rejection. The exception is a
+        // large change that was sent in parts: rejecting the change also deletes its stored parts.
         let of_stage = matches!(
             change.key,
             RowKey::Stage(_) | RowKey::Staged(..) | RowKey::Definition(_) | RowKey::Blob(_)
@@ -127,8 +127,9 @@ fn check_stack_change(
     Ok(())
 }
 
-/// Returns whether the instance moved because its resource was renamed. In that case, the new
-/// resource's `moved_from` names the old resource, and the old resource is no longer desired.
+/// Returns whether a rename explains why the instance now belongs to a different resource. After a
+/// rename, the new resource's `moved_from` names the old resource, and the old resource is no
+/// longer declared.
 fn is_renamed(
     before: &ReferenceModel,
     after: &ReferenceModel,
@@ -249,8 +250,10 @@ fn check_token_increases(
     Ok(())
 }
 
-/// Checks that an `Unknown` instance is removed or marked absent only after a provider result or an
-/// operator's decision. Types that have no external object are exempt.
+/// Checks that the state machine does not conclude without evidence that an object is gone.
+///
+/// An instance in the `Unknown` state may be removed or marked absent only after a provider result
+/// or an operator's decision. Types that have no external object are exempt.
 fn check_absence_has_evidence(
     before: &ReferenceModel,
     command: &Command,
@@ -267,17 +270,18 @@ fn check_absence_has_evidence(
     }
     let seen = match &command.kind {
         CommandKind::Report { items } => items.iter().any(|item| {
-            // Accept a provider result for this instance. If the instance was removed, also accept
-            // a result for another instance: reporting the same physical id can prove that the
-            // other instance owns the object.
+            // Two kinds of report count as evidence. The first shows whether this instance's object
+            // exists. The second applies only if the instance was removed: another instance may
+            // have reported the same physical id, which proves that the other instance owns the
+            // object.
             item.instance == id && is_observation(&item.result)
                 || new.is_none() && old.physical_id.is_some() && may_carry_physical_id(&item.result)
         }),
         CommandKind::Resolve { .. }
         | CommandKind::Import { .. }
         | CommandKind::ForgetHost { .. } => true,
-        // An operator's `ForgetHost` can take several log entries. The `Advance` entries that
-        // finish the work count as part of the operator's decision.
+        // `ForgetHost` may not remove all of the host's instances at once. Later `Advance` entries
+        // remove the rest, so the operator's decision justifies those removals too.
         CommandKind::Advance => old
             .host
             .as_ref()
@@ -295,8 +299,8 @@ fn check_absence_has_evidence(
     violated("unknown never becomes absent without evidence", text)
 }
 
-/// Returns whether the action's result shows if the object exists. A failed call proves nothing,
-/// because an earlier attempt may have taken effect.
+/// Returns whether `result` proves that the object exists, or that it does not. A failed call
+/// proves neither, because an earlier attempt may have taken effect.
 fn is_observation(result: &ActionResult) -> bool {
     matches!(
         result,
@@ -315,8 +319,9 @@ fn may_carry_physical_id(result: &ActionResult) -> bool {
     )
 }
 
-/// Checks that an instance gains no dependencies from an update that the engine declined to start.
-/// Skipped if the resource has settled in the meantime.
+/// Checks that a declined update leaves no new dependencies on the instance. An update is declined
+/// when the assigned engine reports that it did not start the call. The check is skipped if the
+/// resource has settled in the meantime.
 fn check_declined_update(
     command: &Command,
     after: &ReferenceModel,
@@ -390,9 +395,10 @@ fn check_deletion_irreversible(
     )
 }
 
-/// Checks that a newly assigned action was allowed in the state `before` the log entry. Actions in
-/// a chunk (an ordered batch) need not have been ready, because they wait for earlier actions in
-/// that chunk.
+/// Checks that a newly assigned action was ready to start in the state `before` the log entry.
+///
+/// Actions in a chunk (an ordered batch) are exempt. They are assigned early, and the engine runs
+/// the preceding actions of the chunk first.
 fn check_assignment_admissible(
     before: &ReferenceModel,
     id: InstanceId,

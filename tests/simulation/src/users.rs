@@ -20,7 +20,8 @@ use crate::reference::ReferenceModel;
 /// The namespace of all simulated stacks.
 pub const NAMESPACE: &str = "sim";
 
-/// The resources that a stack should declare once the state machine accepts a user's request.
+/// The expected effect of a user's request: the resources that the stack will declare if the
+/// request is accepted.
 #[derive(Clone, Debug)]
 pub struct ExpectedDeclaration {
     /// The stack's name.
@@ -74,7 +75,8 @@ impl Users {
             .unwrap_or_default()
     }
 
-    /// Records the declaration of an accepted request.
+    /// Remembers which resources an accepted request declared, keyed by the stack and revision in
+    /// `answer`.
     pub fn record(&mut self, answer: StackChangeOutcome, declaration: &ExpectedDeclaration) {
         if let Some(blueprint) = &declaration.blueprint {
             self.archive
@@ -214,8 +216,8 @@ impl Users {
     }
 }
 
-/// Returns the part count for the log entry that commits a staged (multi-entry) change: the highest
-/// part number in `entries` plus one, but at least two.
+/// Returns the number of parts to declare when committing a change that was sent in parts. This is
+/// the highest part number in `entries` plus one, but at least two.
 fn count_parts(entries: &[CommandKind]) -> u32 {
     let numbers = entries.iter().map(|entry| match entry {
         CommandKind::StagePart(part) => part.part + 1,

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 pub struct ProviderCapabilities {
     /// The resource type name.
     pub name: String,
-    /// Whether objects are bound to a host.
+    /// Whether each object exists on a particular host, and can be managed only from that host.
     pub host_bound: bool,
     /// Whether a repeated create with the same idempotency key returns the first object.
     pub honours_keys: bool,
@@ -25,8 +25,8 @@ pub struct ProviderCapabilities {
     pub id_is_name: bool,
     /// Whether the provider can read an object's actual state.
     pub can_probe: bool,
-    /// Whether this is an inline type, which has no external object and derives its physical id
-    /// from the instance id.
+    /// Whether resources of this type exist only in Anneal's state and have no external object.
+    /// Their physical id is derived from the instance id.
     pub derived: bool,
     /// How long a new object may be missing from listings, in milliseconds.
     pub lag_ms: u64,
@@ -37,10 +37,11 @@ pub struct ProviderCapabilities {
     /// Whether a call runs to completion even if the calling engine dies. The outcome of such a
     /// call can only be determined on the engine's host.
     pub outlives_engine: bool,
-    /// Whether each instance talks to a separate service. Every service numbers its ids from 1, so
-    /// different instances usually get the same physical id.
+    /// Whether physical ids can collide between instances. If set, each instance uses its own
+    /// simulated service, and every service numbers its objects from 1.
     pub scoped_ids: bool,
-    /// Whether objects hold no data, so that destroying them needs no consent.
+    /// Whether objects of this type hold no data. Anneal may destroy such objects without a user's
+    /// approval.
     pub stateless: bool,
 }
 
@@ -49,8 +50,8 @@ pub struct ProviderCapabilities {
 pub struct ObjectProperties {
     /// A property that can be updated in place.
     pub plain: u64,
-    /// The value that the resource's own definition specifies. `plain` combines this value with
-    /// values from the resource's dependencies.
+    /// The value written directly in the resource's definition. In contrast, the `plain` field also
+    /// includes values from the resource's dependencies.
     pub own: u64,
     /// A property that is fixed at creation.
     pub shape: u64,
@@ -98,7 +99,8 @@ pub struct Call {
     pub verb: CallKind,
     /// The instance for which the call is made.
     pub instance: u64,
-    /// Identifies the service that issues physical ids for this instance. See [`World::location`].
+    /// The simulated service that handles this call. A physical id is unique only within its
+    /// service. See [`World::location`].
     pub location: u64,
     /// Idempotency key.
     pub key: String,
@@ -113,12 +115,12 @@ pub struct Call {
     pub physical: Option<String>,
     /// The desired properties, for a create or update.
     pub content: Option<ObjectProperties>,
-    /// The instances that the object depends on, according to the caller.
+    /// The instances that the object depends on, as specified by the engine that makes this call.
     pub dependencies: BTreeSet<u64>,
     /// The calling engine, as `(member, incarnation)`.
     pub caller: (u64, u64),
-    /// Whether the calling engine was still assigned to the instance when the call took effect. If
-    /// not, the call leaves the object's `dependencies` unchanged.
+    /// False for a late call, which takes effect after the calling engine has lost its assignment.
+    /// A late call does not update the object's `dependencies`.
     pub in_time: bool,
 }
 
@@ -140,7 +142,8 @@ pub enum CallResponse {
 /// Ownership tag for objects that have no owner.
 const UNOWNED: u64 = 0;
 
-/// A description of a violation that the world detected.
+/// A message that describes an invalid provider call detected by the simulated `World`, such as a
+/// delete in the wrong order.
 pub type WorldViolation = String;
 
 /// The objects and provider-side state of a simulation.
@@ -157,22 +160,25 @@ pub struct World {
     /// The first response to each create call, keyed by provider kind and idempotency key. Replayed
     /// when the call is repeated.
     create_responses: BTreeMap<(usize, String), (String, ObjectProperties)>,
-    /// Instances that may legitimately have no object: the object was deleted out of band, its host
-    /// was lost, or the type is inline.
+    /// Instances for which a missing object is not a violation. Either the object was deleted
+    /// outside Anneal, its host was lost, or the type never has an external object.
     missing_allowed: BTreeSet<u64>,
-    /// Instances for which a call took effect after its deadline. Such a call can create a
-    /// duplicate object, which is not counted as a state machine bug.
+    /// Instances for which a provider call took effect after its deadline. The late call may have
+    /// created a duplicate object, so the checks do not blame the state machine for such
+    /// duplicates.
     overrun: BTreeSet<u64>,
-    /// The `(location, physical id)` pairs that have been reported to the cluster. See
-    /// [`World::location`].
+    /// The objects whose physical id has been reported to the cluster, as `(location, physical id)`
+    /// pairs. The location identifies the service that issued the id. See [`World::location`].
     reported_ids: BTreeSet<(u64, String)>,
-    /// Instances that may be deleted before their dependents, as with `delete_first`.
+    /// Instances whose object may be deleted while other objects still depend on it, which is
+    /// normally a violation. A `delete_first` replacement needs this exception, for example.
     pub early_delete_allowed: BTreeSet<u64>,
-    /// Exceptions to `early_delete_allowed`: maps an instance in that set to the dependents that
-    /// must nevertheless be deleted first.
+    /// For each instance, the dependents that must be deleted before it. This order is enforced
+    /// even if `early_delete_allowed` lets the instance be deleted before its other dependents.
     pub cascade_deletes: BTreeMap<u64, BTreeSet<u64>>,
-    /// Objects that no user has agreed to delete, as `(ownership tag, physical id)` pairs. Deleting
-    /// such an object is a violation, even if the cluster no longer has an instance for it.
+    /// Objects that must not be deleted, because no user has agreed to their deletion. Each entry
+    /// is `(ownership tag, physical id)`. The protection applies even after the cluster has stopped
+    /// tracking the object.
     guarded: BTreeSet<(u64, String)>,
     /// Instances whose object a provider falsely reported as missing.
     denied: BTreeSet<u64>,
@@ -221,8 +227,9 @@ impl World {
         }
     }
 
-    /// Returns whether more than one object has, or may once have had, this ownership tag. A
-    /// duplicate that was deleted out of band still counts, because dependents may reference it.
+    /// Returns whether the instance with this ownership tag has, or may have had, more than one
+    /// object. A duplicate counts even after it was deleted outside Anneal, because dependents may
+    /// still reference it.
     fn may_have_duplicate(&self, tag: u64) -> bool {
         let created_late = self.overrun.contains(&tag) && self.missing_allowed.contains(&tag);
         created_late || self.objects.values().filter(|o| o.tag == tag).count() > 1
@@ -386,8 +393,8 @@ impl World {
         }
     }
 
-    /// Allows the instance to have no object. Normally, creating or updating a dependent of such an
-    /// instance is a violation. Needed, for example, for types that never have an external object.
+    /// Exempts the instance from the check that a dependency's object exists whenever a dependent
+    /// is created or updated. Used, for example, for types that never have an external object.
     pub fn allow_missing_object(&mut self, instance: u64) {
         self.missing_allowed.insert(instance);
     }
@@ -398,8 +405,8 @@ impl World {
         self.missing_allowed.contains(&instance)
     }
 
-    /// Sets whether the object is guarded. Deleting a guarded object is reported as a deletion
-    /// without consent.
+    /// Marks or unmarks an object as guarded, meaning that no user has agreed to its deletion.
+    /// Deleting a guarded object is reported as a violation.
     pub fn guard(&mut self, tag: u64, physical: &str, is_guarded: bool) {
         let object = (tag, physical.to_owned());
         match is_guarded {
@@ -439,11 +446,10 @@ impl World {
         }
     }
 
-    /// Returns whether the object is a duplicate that a late call created and whose id was never
-    /// reported to the cluster.
+    /// Returns whether the object is a duplicate that the cluster cannot be expected to delete.
     ///
-    /// Without fencing, a call may take effect more than once, and the cluster cannot delete an
-    /// object that it does not know about.
+    /// Without fencing, a call can take effect after its deadline and create a second object.
+    /// Unless that object's id is reported, the cluster never learns that the object exists.
     pub fn is_unreported_duplicate(&self, object: &FakeObject) -> bool {
         let id = (
             self.location(object.kind, object.tag),
@@ -452,8 +458,9 @@ impl World {
         self.overrun.contains(&object.tag) && !self.reported_ids.contains(&id)
     }
 
-    /// Clears the dependencies of objects that remain after the cluster has removed their instance.
-    /// Otherwise, deleting such a dependency later would count as an ordering violation.
+    /// Called when the cluster removes an instance. If the instance leaves objects behind, clears
+    /// their dependency lists. Otherwise, deleting a former dependency would be reported as an
+    /// out-of-order delete.
     pub fn release(&mut self, tag: u64, instance: u64) {
         for object in self
             .objects

@@ -26,8 +26,9 @@ type Fallible<T> = Result<T, Box<dyn Error + Send + Sync>>;
 /// afterwards.
 #[derive(Debug, Default)]
 pub(super) struct Archiver {
-    /// The log index at which the client load on this cluster began. A stack's id is the log index
-    /// of its creation, so stacks with smaller ids predate the last re-bootstrap.
+    /// The log index at which the clients started to use the current cluster. A stack's id is the
+    /// log index of its creation. A smaller id therefore means that the stack was recovered from an
+    /// earlier cluster.
     first_index: u64,
     /// The most recently fetched events of each stack, by stack id.
     listings: BTreeMap<u64, (ArchivedStack, Recording)>,

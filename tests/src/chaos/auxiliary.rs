@@ -145,8 +145,9 @@ impl AuxiliaryClients {
     }
 }
 
-/// Starts a watcher per member, a watcher that uses the client library, a disconnecting watcher, a
-/// slow watcher, and several single-stack watchers.
+/// Starts the clients that watch the event stream. Each member gets its own watcher. Further
+/// watchers cover special cases: using the client library, disconnecting, reading slowly, and
+/// watching only a single stack.
 fn watchers(
     targets: &ClientTargets<'_>,
     chance: &mut SeededRng,

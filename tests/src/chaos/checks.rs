@@ -38,7 +38,7 @@ pub struct CheckResults {
     pub linear: usize,
     /// Stacks whose linearizability check exceeded its budget.
     pub undecided: Vec<String>,
-    /// Number of local reads.
+    /// Number of reads that a member served from its own, possibly stale replica.
     pub local_reads: usize,
     /// Number of watch recordings and event listings.
     pub watches: usize,
@@ -52,7 +52,8 @@ pub struct CheckResults {
     pub unarchived_eras: usize,
     /// Number of member status samples.
     pub samples: usize,
-    /// Number of deletions that the consent check accepted, by justification.
+    /// Number of object deletions that the checker found to be permitted, grouped by the reason why
+    /// they were permitted.
     #[serde(default)]
     pub deletions: BTreeMap<String, u64>,
     /// All violations, as pairs of checker name and finding.
@@ -71,8 +72,9 @@ impl CheckResults {
         }
     }
 
-    /// Returns whether the results prove too little: a linearizability check exceeded its budget,
-    /// or one kind of record is missing entirely.
+    /// Returns whether the checks were too incomplete to count as a pass. Either a linearizability
+    /// check gave up at its search limit, or the run recorded no operations, no local reads, no
+    /// events or no status samples.
     pub fn is_inconclusive(&self) -> bool {
         let seen = [self.operations, self.local_reads, self.events, self.samples];
         seen.contains(&0) || !self.undecided.is_empty()
@@ -177,8 +179,9 @@ fn check_era(evidence: &Evidence, journal: &[Record], results: &mut CheckResults
         non_monotonic_reads(&evidence.local, &evidence.restarts),
     );
     let made = acknowledged_revisions(&evidence.operations);
-    // A revision also counts as committed if a client received an acknowledgement for it. Events
-    // alone are not enough, because no watcher may have been connected at the time.
+    // `committed` so far holds the revisions for which an event was recorded. An event can be
+    // missed if no watcher was connected, so also add the revisions that were acknowledged to
+    // clients.
     let acknowledged = made.iter().map(|item| (item.id, item.revision));
     let mut committed: BTreeSet<_> = committed.into_keys().chain(acknowledged).collect();
     committed.extend(revisions_lost_in_disaster(evidence, &committed));
@@ -360,12 +363,12 @@ fn acknowledged_revisions(operations: &[ClientOperation]) -> Vec<AcknowledgedRev
     made.collect()
 }
 
-/// Returns the revisions whose event may be missing only because the cluster was destroyed before
-/// sending the event to a watcher.
+/// Returns the revisions whose events may have been lost when the cluster was destroyed.
 ///
-/// A revision qualifies under two conditions. A local read saw the revision between the final
-/// archiving of events and the cluster's destruction. And a write with an unknown outcome could
-/// have created the revision.
+/// The harness downloads all events before it destroys the cluster, but clients keep writing. A
+/// later revision can commit without its event reaching any watcher. Such a revision is returned if
+/// a replica read saw it after the download began, and a write with an unknown outcome could have
+/// created it.
 fn revisions_lost_in_disaster(
     evidence: &Evidence,
     committed: &BTreeSet<(u64, u64)>,
@@ -391,9 +394,10 @@ fn revisions_lost_in_disaster(
         .iter()
         .partition(|read| read.returned_ns < archived_ns);
     let mut lost: Vec<_> = after.into_iter().filter_map(explained).collect();
-    // The cluster's destruction explains only events that are newer than the archive. If a stack
-    // also lacks the event for a revision that was read before archiving began, its events went
-    // missing for another reason. Exempt none of its revisions.
+    // `lost` lists revisions whose events may have been destroyed with the cluster. The harness
+    // downloaded the events beforehand, so only revisions newer than that download can be lost this
+    // way. If a stack also lacks a revision that a client read before the download, the cause is
+    // different. Remove that stack's revisions from `lost`.
     for seen in before.into_iter().filter_map(|read| read.seen.as_ref()) {
         let later = (seen.id, seen.revision)..=(seen.id, u64::MAX);
         if committed.range(later).next().is_none() {
@@ -403,12 +407,12 @@ fn revisions_lost_in_disaster(
     lost
 }
 
-/// Returns whether the watchers should have recorded the event for `write`.
+/// Returns whether the recorded event streams should contain the event for `write`.
 ///
-/// The exact log index of `write` is unknown, so the recordings must cover the whole possible
-/// range. The range starts after the highest index that any client had seen when `write` was sent.
-/// The range ends at `index`, taken from the response, which is too high if the request was
-/// retried.
+/// The exact log index of `write` is unknown, so the streams must cover every index that `write`
+/// could have. The lower bound is just above the highest index that any client had seen when
+/// `write` was sent. The upper bound is `index`, from the response. The actual index can be lower
+/// if the request was retried.
 fn must_have_event(
     evidence: &Evidence,
     write: &ClientOperation,
@@ -434,8 +438,9 @@ fn must_have_event(
     (first..=index).all(|index| is_covered(&evidence.watches, index))
 }
 
-/// Reports acknowledged revisions whose event is missing from the recordings, or has a higher log
-/// index than the acknowledgement.
+/// Checks that every revision acknowledged to a client has a matching recorded event. Returns a
+/// violation if the event is missing, or if its log index is higher than the index in the client's
+/// response.
 fn acknowledged_without_event(
     evidence: &Evidence,
     committed: &BTreeMap<(u64, u64), u64>,
@@ -473,8 +478,8 @@ fn acknowledged_without_event(
     violations
 }
 
-/// Returns the object values that each write request sets, skipping rejected requests. Includes
-/// only values that can be determined without knowing the stack's previous content.
+/// Converts each write request into a `Change` that lists the values requested for the stack's
+/// objects. Skips rejected requests, and omits values that depend on the stack's previous content.
 fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>) -> Vec<Change> {
     let mut changes = Vec::new();
     for operation in operations {
@@ -482,8 +487,9 @@ fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>
             continue;
         };
         let index = match outcome {
-            // Take the write's log index from its event (`committed`) if possible. The index in the
-            // response can be much too high if the client only looked up the outcome later.
+            // Prefer the log index from the write's event, which `committed` holds. The response is
+            // less precise: if the client looked up the outcome later, the index in the response
+            // can be much higher than the write's own index.
             Outcome::Ok {
                 stack_id,
                 revision,
@@ -527,9 +533,8 @@ fn wanted(content: &super::content::Content) -> BTreeMap<String, Option<u64>> {
     values.collect()
 }
 
-/// Returns the changes that rollbacks may have made when the client did not know the content of the
-/// target revision. Such a rollback is assumed to be able to restore any value that the stack ever
-/// declared.
+/// Returns the possible effects of rollbacks to a revision whose content the client did not know.
+/// The checker assumes that such a rollback may restore any value that the stack ever declared.
 fn rollbacks(operations: &[ClientOperation], changes: &[Change]) -> Vec<Change> {
     let mut back = Vec::new();
     for operation in operations {

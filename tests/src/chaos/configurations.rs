@@ -1,8 +1,10 @@
 //! Clients that plan and apply Terraform configurations during a chaos run.
 //!
-//! The main checkers understand only stacks declared by templates, so the Terraform stacks use a
-//! separate namespace and a separate simulated cloud. An apply can have an unknown outcome, so each
-//! client keeps a list of the contents that its stack could have.
+//! These stacks use their own namespace and simulated cloud, because the main checkers understand
+//! only stacks declared by templates.
+//!
+//! A client does not always learn whether its apply succeeded. Each client therefore tracks every
+//! content that its stack could have.
 
 use std::{
     fmt::Write as _,
@@ -40,8 +42,8 @@ const STACKS: [&str; 2] = ["anywhere", PINNED];
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// How many operations of a client's quota one Terraform apply costs, in runs that have quotas. An
-/// apply is more expensive than an ordinary write because the plan is computed twice.
+/// Some runs give each client a quota of operations. A Terraform apply counts as this many
+/// operations. An apply costs more than an ordinary write because the plan is computed twice.
 const GRANTS_PER_WRITE: u32 = 3;
 
 /// How long the cloud takes to handle each call, in milliseconds. The delay gives injected faults a
@@ -59,8 +61,9 @@ pub(super) struct ConfigurationTarget {
 #[derive(Clone, Debug)]
 struct History {
     stack: &'static str,
-    /// The contents that the stack may have: that of the last acknowledged change, then those of
-    /// later changes with an unknown outcome. A destroy is represented by empty content.
+    /// Every content that the stack may currently have. The first entry comes from the last
+    /// acknowledged change. The other entries come from later changes whose outcome is unknown.
+    /// Empty content represents a destroy.
     possible: Vec<Content>,
     acknowledged: usize,
 }
@@ -175,9 +178,9 @@ impl Applier {
                 history.possible = vec![content];
                 history.acknowledged += 1;
             }
-            // A stale plan is rejected without any effect, so `content` is no longer a possible
-            // state. Keep it for a destroy (empty content), which may be rejected after it has
-            // already removed all resources.
+            // The cluster rejected the plan as stale and changed nothing, so remove `content` from
+            // the possible states. A destroy (empty `content`) is the exception: the rejection may
+            // come after all resources were already removed.
             Err(error) if is_stale(&error) && !content.is_empty() => drop(history.possible.pop()),
             Ok(_) | Err(_) => {}
         });
@@ -251,8 +254,9 @@ impl Run {
         let findings = diff_against_declared(stack, actual, &possible);
         self.report_violations("configuration", findings);
 
-        // The clients ignore planning errors during the run, so verify here that planning works
-        // again. If the stack was destroyed, plan a random configuration instead.
+        // Verify that planning works now, because the clients ignored planning errors while faults
+        // were active. Plan the configuration that matches the cloud's objects. If none matches, as
+        // after a destroy, plan a random configuration.
         let mut contents = history.possible.iter();
         let applied = contents.rfind(|it| !it.is_empty() && expected_objects(it) == *actual);
         let content = applied.cloned();

@@ -22,20 +22,23 @@ const REQUEST_SECONDS: u64 = 2;
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum CloudProtocol {
-    /// Idempotency keys and fencing tokens: each effect happens exactly once, in order.
+    /// The API supports both idempotency keys and fencing tokens, so each change takes effect
+    /// exactly once and in order.
     Fenced,
     /// Calls carry an idempotency key but no fencing token. A retried call takes effect only once,
     /// but calls are not guaranteed to take effect in order.
     Keyed,
-    /// Neither idempotency keys nor fencing. An effect may happen more than once, so Anneal
-    /// searches for the object by its ownership tag before retrying.
+    /// The API supports neither idempotency keys nor fencing, so a retried create could produce a
+    /// duplicate. Before retrying, Anneal therefore searches for an object that carries the
+    /// instance's ownership tag.
     Plain,
-    /// The object is managed through a Terraform provider. The provider has no fencing token, and
-    /// retries unanswered requests with an idempotency key of its own.
+    /// The object is managed through a Terraform provider. The provider sends no fencing token. If
+    /// a request gets no response, the provider retries with an idempotency key that it generated
+    /// itself.
     Hosted,
 }
 
-/// The external environment that generated templates refer to.
+/// The settings that generated templates need in order to reach the simulated cloud.
 #[derive(Clone, Debug)]
 pub struct CloudConfig {
     /// Base URL of the simulated cloud.
@@ -213,7 +216,8 @@ fn dependency_attributes(item: &Item, attribute: &str) -> Vec<Value> {
 }
 
 fn hosted(name: &str, item: &Item, stack: &str) -> Value {
-    // Changing `place` forces a replacement.
+    // The test provider replaces an object when its `place` changes. For an immutable item, include
+    // the value in `place`, so that every new value forces a replacement.
     let place = match item.mutable {
         true => "here".to_owned(),
         false => format!("at {}", item.value),
@@ -229,8 +233,11 @@ fn hosted(name: &str, item: &Item, stack: &str) -> Value {
     json!({ "type": "rehearsal_thing", "properties": properties })
 }
 
-/// Returns whether the object is looked up by name rather than by ownership tag. A re-bootstrapped
-/// cluster does not know the old tags, so it can adopt only objects that are looked up by name.
+/// Returns whether the resource searches the cloud for its object by name, instead of by ownership
+/// tag. This is true for names that end in an odd digit.
+///
+/// A cluster that was rebuilt after a disaster does not know the old tags. Such a cluster can adopt
+/// only the objects that are found by name.
 fn is_found_by_name(name: &str) -> bool {
     name.ends_with(['1', '3', '5', '7', '9'])
 }
@@ -242,8 +249,8 @@ pub(super) fn is_adoptable(object: &Object) -> bool {
 }
 
 fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
-    // Half of the objects are looked up by their instance's ownership tag, and the other half by
-    // name.
+    // Exercise both ways of finding an existing object. Half of the resources search by the
+    // ownership tag in the `X-Instance` header, and the other half search by name.
     let action = |path: &str| json!({ "path": path, "headers": { "X-Instance": "{instance}" } });
     let mut find = action("/objects");
     find["items"] = "/items".into();
@@ -278,8 +285,9 @@ fn resource(name: &str, item: &Item, stack: &str, url: &str) -> Value {
     if item.dialect == CloudProtocol::Fenced {
         properties["fencing_header"] = "Fencing-Token".into();
     }
-    // Without fencing, a lost call can still create the object until the resource's `timeout` has
-    // passed. Only then can Anneal be certain that the object does not exist.
+    // Set a short `timeout`. Without fencing, a create request that got no response can take effect
+    // until the timeout has passed. Anneal must wait that long before concluding that the object
+    // does not exist.
     json!({
         "type": "Anneal::Http",
         "timeout": 10,

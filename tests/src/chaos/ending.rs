@@ -28,8 +28,9 @@ use crate::{
 /// The client name under which the harness records its own operations.
 const HARNESS_CLIENT: &str = "run";
 
-/// Margin for times that are converted between the wall clock and the monotonic clock, in
-/// nanoseconds. Also covers a process that exits shortly before the harness records the fault.
+/// Tolerance for comparing timestamps, in nanoseconds. Converting between the wall clock and the
+/// monotonic clock is inexact. A process may also exit shortly before the harness records the time
+/// of the fault.
 const SLACK_NS: u64 = 100_000_000;
 
 impl Run {
@@ -51,8 +52,8 @@ impl Run {
             for client in clients {
                 client.await.map_err(|e| format!("a client failed: {e}"))?;
             }
-            // The writers of shared stacks also use `pacer`. Wait for them here, because dropping
-            // `pacer` would abort their requests.
+            // Also wait for the clients that write to shared stacks. They use the same `pacer`,
+            // which is about to be dropped, and dropping it would abort their requests.
             self.await_writers().await?;
         }
         Ok(())
@@ -112,7 +113,8 @@ impl Run {
         Ok(())
     }
 
-    /// Records which deletions each client operation permitted, for the consent checker.
+    /// Records the permissions to delete objects that the clients' requests implied. A checker
+    /// later verifies that every deletion was permitted.
     fn record_client_consent(&mut self) {
         let (now_us, now_ns) = (now_us(), now_ns());
         let wall_us =

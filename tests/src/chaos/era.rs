@@ -28,7 +28,8 @@ pub struct Rebootstrap {
     /// A cutoff time, in monotonic nanoseconds. Every write acknowledged by this time must be
     /// present in the recovered state.
     pub whole_until_ns: u64,
-    /// The recovered state cannot contain any write sent after this time, in monotonic nanoseconds.
+    /// A cutoff time, in monotonic nanoseconds. Writes sent after this time cannot be part of the
+    /// state that was recovered from the destroyed cluster.
     pub known_until_ns: u64,
     /// The state of each stack as read from the new cluster, before any change.
     pub found: Vec<ClientOperation>,
@@ -42,8 +43,9 @@ impl Rebootstrap {
         }
     }
 
-    /// Reports writes that the recovered state should contain but lacks: they were acknowledged by
-    /// `whole_until_ns`, but their log index is beyond the last recovered entry.
+    /// Returns a violation for each write that the disaster recovery should have preserved but
+    /// lost. A write must be preserved if it was acknowledged by `whole_until_ns`. A write is lost
+    /// if its log index is beyond the last recovered entry.
     pub(super) fn lost_writes(&self, operations: &[ClientOperation]) -> Vec<String> {
         let lacks = |operation: &&ClientOperation| match &operation.did {
             ClientAction::Changed {
@@ -68,12 +70,13 @@ impl Rebootstrap {
         findings.collect()
     }
 
-    /// Builds a history that is linearizable if the recovered state is valid: the old cluster's
-    /// writes that may have been recovered, followed by the first reads from the new cluster.
+    /// Builds the history that is used to check a disaster recovery. The history has the old
+    /// cluster's writes that may have survived, then the first reads from the new cluster. If the
+    /// recovered state is valid, the history is linearizable.
     ///
-    /// A write whose response has a log index beyond the last recovered entry gets an unknown
-    /// outcome instead of being dropped. If the request was retried, the response has the index of
-    /// the retry, so the original entry may still have been recovered.
+    /// A write may have survived even if its response has a log index beyond the last recovered
+    /// entry. That index may belong to a retry rather than to the original entry. Such a write is
+    /// included with an unknown outcome.
     pub(super) fn history(&self, operations: &[ClientOperation]) -> Vec<ClientOperation> {
         let known = |operation: &ClientOperation| {
             let ClientAction::Changed { outcome, .. } = &operation.did else {
@@ -100,9 +103,10 @@ impl Rebootstrap {
     }
 }
 
-/// Replaces any status other than `deleting` with `converged`, so that the checks ignore whether a
-/// stack is paused. A recovered cluster starts out paused as a whole, which hides whether an
-/// individual stack is paused.
+/// Replaces every status except `deleting` with `converged`.
+///
+/// After disaster recovery the whole cluster is paused, so a stack's status does not show whether
+/// that stack itself was paused. The checks must therefore ignore pauses.
 pub(super) fn without_pause_status(seen: StackSummary) -> StackSummary {
     let status = match seen.status.as_str() {
         "deleting" => "deleting",

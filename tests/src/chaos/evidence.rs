@@ -30,13 +30,14 @@ const ARCHIVE: &str = "archive.jsonl";
 const CONSENT: &str = "consent.jsonl";
 const REBOOTSTRAP: &str = "rebootstrap.jsonl";
 
-/// The requests that permitted deletions.
+/// The data for checking that Anneal deleted objects only with permission from a client.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ConsentEvidence {
     /// Whether a deletion without consent is a violation. False if the cluster starts on the
     /// previous release, which repairs drift without asking for consent.
     pub is_required: bool,
-    /// The changes and approvals of all clients, including the harness.
+    /// Every permission to delete objects that was given during the run. A client, or the harness
+    /// itself, gives permission by submitting a change or an approval.
     pub given: Vec<Consent>,
 }
 
@@ -45,23 +46,28 @@ pub struct ConsentEvidence {
 pub struct Evidence {
     /// Client operations, grouped by stack. Overlapping operations are in call order.
     pub operations: Vec<ClientOperation>,
-    /// Local reads, in order for each client.
+    /// Reads that a member served from its own replica, which may be stale. Each client's reads are
+    /// in chronological order.
     pub local: Vec<LocalRead>,
     /// Status samples, in order for each member.
     pub samples: Vec<Sample>,
     /// Events received by watchers, and the event listings taken at the end.
     pub watches: Vec<Recording>,
-    /// Describes the stacks and the range of log indexes for which `watches` must contain every
-    /// event. `None` in runs that use the previous release's binary.
+    /// The extent of the event history that the harness downloaded: the stacks and the range of log
+    /// indexes. Within that extent, `watches` must contain every event.
+    ///
+    /// `None` in runs that use the previous release's binary.
     pub archive: Option<Archive>,
     /// Intervals in which members may have restarted.
     pub restarts: Vec<Restart>,
-    /// The requests that permitted deletions.
+    /// The recorded requests that gave Anneal permission to delete objects. The checkers compare
+    /// them with the actual deletions.
     pub consent: ConsentEvidence,
     /// The journal of the simulated cloud.
     pub journal: Vec<Record>,
-    /// The evidence from each earlier cluster of this run, paired with the re-bootstrap that
-    /// replaced that cluster. `journal` is not split and covers the whole run.
+    /// The clusters that were destroyed earlier in this run. Each entry has the data recorded from
+    /// that cluster, and a description of the recovery that followed. The cloud's `journal` is not
+    /// split by cluster and covers the whole run.
     pub ended: Vec<(Evidence, Rebootstrap)>,
 }
 

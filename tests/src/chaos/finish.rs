@@ -80,9 +80,11 @@ impl Run {
         self.converge(situation).await
     }
 
-    /// Runs a drift check on a stack. Reads can time out on an overloaded machine, so runs that set
-    /// `writes_per_step` retry the check, up to `CHECK_ATTEMPTS` attempts. The reply includes the
-    /// drift found by all attempts.
+    /// Runs a drift check on a stack.
+    ///
+    /// Provider reads can time out on an overloaded machine. If that happens and
+    /// `settings.writes_per_step` is set, repeats the check, for at most `CHECK_ATTEMPTS` attempts.
+    /// The reply combines the drift found by all attempts.
     pub(super) async fn check(&self, stack: &StackName) -> Result<v1::CheckReply, Error> {
         let (mut attempts, mut drifts) = (1, Vec::new());
         loop {

@@ -62,7 +62,8 @@ impl StackRequest {
             (Self::Create(_), Some(_)) => None,
             (Self::Create(content) | Self::Up(content), _) => Some(Some(content.clone())),
             (Self::Patch(patch), Some(before)) => patch.apply_to(before).map(Some),
-            // A stack that is being deleted still exists, and can still be rolled back.
+            // Accept a rollback even if `before` is `None`. The stack's deletion may still be in
+            // progress, and such a stack can be rolled back.
             (Self::Rollback { content, .. }, _) => Some(Some(content.clone())),
             (Self::Delete, _) => Some(None),
             (Self::Pause | Self::Resume, _) => Some(before.clone()),
@@ -148,7 +149,8 @@ pub(super) fn in_commit_order(operations: &[WriteRecord]) -> Vec<&WriteRecord> {
 /// The set of contents that a stack could have, given the responses received so far.
 #[derive(Clone, Debug)]
 pub struct ExpectedContent {
-    /// The possible contents immediately after the last acknowledged change.
+    /// Every content that the stack could have had immediately after its last acknowledged change.
+    /// `None` means that the stack does not exist.
     possible: Vec<Option<Content>>,
     /// Stack id and revision of the last acknowledged change.
     at: Option<(u64, u64)>,
@@ -232,11 +234,13 @@ impl ExpectedContent {
         }
     }
 
-    /// Returns the contents that the stack could have had before a request that was acknowledged
-    /// with `revision`. `changed` says whether the request created that revision.
+    /// Returns every content that the stack could have had just before an acknowledged request.
+    /// `revision` is the revision in the response, and `changed` is true if the request created
+    /// that revision.
     ///
-    /// If revision numbers were skipped since the previous acknowledgement, requests with unknown
-    /// outcomes must have created those revisions.
+    /// Revision numbers may have a gap since the previous acknowledgement. Requests with unknown
+    /// outcomes must have created the missing revisions, so the result includes their possible
+    /// effects.
     fn contents_before(
         &self,
         stack_id: u64,
@@ -259,8 +263,8 @@ impl ExpectedContent {
         self.possible.contains(&None) || self.unknown.contains(&StackRequest::Delete)
     }
 
-    /// Returns every content that results from applying up to `steps` of the requests with unknown
-    /// outcomes, in any order.
+    /// Returns every content that the stack can reach from a content in `from`. Tries all sequences
+    /// of at most `steps` requests from `self.unknown`, the requests whose outcome is unknown.
     fn reachable(&self, from: &[Option<Content>], steps: u64) -> Vec<Option<Content>> {
         let mut seen: BTreeSet<Option<Content>> = from.iter().cloned().collect();
         let mut frontier = from.to_vec();

@@ -35,8 +35,9 @@ impl Run {
         }
     }
 
-    /// Checks that the inventory matches each stack's last acknowledged change, or a later change
-    /// with an unknown outcome.
+    /// Checks that the objects in the cloud (`inventory`) match the declaration of each stack. The
+    /// declaration may come from the last acknowledged change, or from a later change whose outcome
+    /// the client never learned.
     pub(super) fn check_inventory(&mut self, stacks: &[v1::Stack], inventory: &[Object]) {
         let (exists, wrong) = group_inventory(inventory);
         self.report_violations("inventory", wrong);
@@ -127,9 +128,10 @@ impl Run {
                 (history.stack.clone(), possible.unwrap_or_default())
             };
             let actual = exists.get(&stack).cloned().unwrap_or_default();
-            // Work out the stack's current content by comparing each candidate with the objects in
-            // the cloud. Candidates that differ only in an object's `CloudProtocol` look the same
-            // in the cloud, so skip the stack unless exactly one matches.
+            // Resubmitting needs the stack's exact content, but `possible` may hold several
+            // candidates. Keep those that match the objects in the cloud, and skip the stack unless
+            // exactly one remains. Several can match if they differ only in `CloudProtocol`, which
+            // the objects do not reveal.
             let fit = possible
                 .into_iter()
                 .flatten()

@@ -1,6 +1,7 @@
-//! A stack so large that each change must be split across several log entries. Releases may split
-//! changes differently, so the upgrade faults restart a member on another release in the middle of
-//! such a change.
+//! Submits changes to a stack so large that each change spans several log entries.
+//!
+//! Different releases may split a change differently. To test their compatibility, the upgrade
+//! faults switch a member to another release while such a change is in progress.
 
 use std::{
     collections::BTreeSet,

@@ -98,7 +98,8 @@ pub(super) struct Load {
     outside: CloudConfig,
     name: StackName,
     history: Arc<Mutex<StackHistory>>,
-    /// Revisions of the current stack whose content is known exactly. Used as rollback targets.
+    /// The revisions that this client may roll back to, because it knows their exact content. Each
+    /// entry is `(stack id, revision, content)`.
     revisions: Vec<(u64, u64, Content)>,
     paused: bool,
     unsettled: Unsettled,
@@ -290,7 +291,8 @@ pub(super) fn pause(chance: &mut SeededRng, (shortest, longest): (u64, u64)) -> 
     Duration::from_millis(chance.between(shortest, longest))
 }
 
-/// Like [`await_outcome`], but gives up as soon as the cluster is gone.
+/// Like [`await_outcome`], but returns an unknown outcome as soon as the harness aborts the clients
+/// because the cluster was destroyed.
 pub(super) async fn send_unless_aborted(
     quota: &Quota,
     within: Duration,
@@ -359,12 +361,12 @@ pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
     }
 }
 
-/// Combines the outcomes of two attempts at a request: `first`, which is unknown, and the retry
-/// `second`.
+/// Returns the overall outcome of a request that was sent twice. `first` is the unknown outcome of
+/// the first attempt, and `second` is the outcome of the retry.
 ///
-/// Normally `second` is the result. The outcome stays unknown if the retry found the cluster
-/// unavailable, or was a no-op rollback, which is answered without a log entry. Neither response
-/// shows whether the first attempt was applied.
+/// Normally returns `second`. Returns `first` if the retry does not reveal whether the first
+/// attempt was applied. That happens when the cluster is unavailable, and when a no-op rollback is
+/// answered without a log entry.
 pub(super) fn outcome_after_retry(
     first: Outcome,
     second: Outcome,
@@ -379,8 +381,8 @@ pub(super) fn outcome_after_retry(
     }
 }
 
-/// Submits `content` once, with the same options as the load. The reply shows whether a revision
-/// was created.
+/// Submits `content` once, with the same options that the load-generating clients use. The reply
+/// shows whether a revision was created.
 ///
 /// # Errors
 ///

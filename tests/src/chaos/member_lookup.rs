@@ -68,7 +68,8 @@ impl Run {
         Ok((leader, follower.ok_or("the cluster has no follower")?))
     }
 
-    /// Waits for a leader and returns its position.
+    /// Waits until the cluster has a leader, and returns the leader's index in the list of member
+    /// processes.
     pub(super) async fn leader(&self) -> Result<usize, Failure> {
         let limit = self.settings.time_limit(ELECTION_LIMIT);
         let began = Instant::now();

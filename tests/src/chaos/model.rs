@@ -153,8 +153,9 @@ impl LiveStack {
             StackRequest::Up(content) => self.declared(content),
             StackRequest::Patch(_) if self.deleting => return None,
             StackRequest::Patch(patch) => self.declared(&patch.apply_to(self.content())?),
-            // A rollback request also carries the content that the client expects to restore.
-            // Ignore that content, and look up revision `to` in the model.
+            // For a rollback, take the restored content from revision `to` in the model's own
+            // history. The request also has a `content` field, but that is only the client's
+            // expectation.
             StackRequest::Rollback { to, .. }
                 if *to == self.revisions.revision() && !self.deleting =>
             {
@@ -174,12 +175,13 @@ impl LiveStack {
         base.is_some_and(|base| base != self.revisions.revision())
     }
 
-    /// Returns whether `reason` is a valid reason to reject the request in this state. Other
-    /// reasons may be valid too. Returns `None` if the model cannot judge `reason` because it is
-    /// unrelated to the stack's state.
+    /// Returns whether the cluster may reject `request` with the error code `reason` while the
+    /// stack is in this state. Several codes can be valid for the same request. Returns `None` for
+    /// a code that is unrelated to the stack's state.
     fn may_reject(&self, request: &StackRequest, base: Option<u64>, reason: &str) -> Option<bool> {
         Some(match reason {
-            // An `up` also fails with `stack_exists` if it loses a race with another request.
+            // `Up` means "create or update", but can still fail with `stack_exists` if another
+            // request creates the stack concurrently.
             "stack_exists" => matches!(request, StackRequest::Create(_) | StackRequest::Up(_)),
             "stack_not_found" => false,
             "deleting" => self.deleting && matches!(request, StackRequest::Patch(_)),
@@ -194,8 +196,9 @@ impl LiveStack {
         })
     }
 
-    /// Records the stack id that a response reported. Returns `None` if the stack cannot have that
-    /// id.
+    /// Checks the stack id from a response against the model, and stores the id if none was known.
+    /// Returns `None` if `id` differs from the known id, or is not higher than the ids of earlier
+    /// stacks with this name.
     fn with_reported_id(mut self, id: u64) -> Option<Self> {
         if self.id == 0 && id > self.previous_id {
             self.id = id;
@@ -258,7 +261,9 @@ impl Stack {
         }
     }
 
-    /// See [`LiveStack::may_reject`].
+    /// Returns whether the cluster may reject `request` with the error code `reason`, given this
+    /// state of the stack. Returns `None` for a code that the model does not cover. See
+    /// [`LiveStack::may_reject`].
     fn may_reject(&self, request: &StackRequest, base: Option<u64>, reason: &str) -> Option<bool> {
         match self {
             Self::Present(live) => live.may_reject(request, base, reason),

@@ -1,8 +1,9 @@
-//! Runs stacks against an OpenStack cloud, in addition to the stacks in the simulated cloud. The
-//! cloud is either the fake from `tests/openstack` or a real deployment.
+//! Adds stacks of OpenStack resources to a chaos run. They use either the fake OpenStack from
+//! `tests/openstack` or a real deployment.
 //!
-//! These stacks have their own namespace, because the other checkers know only the simulated cloud.
-//! The expected content of each stack is its final stored template.
+//! The run's other stacks use a simpler simulated cloud, and the general checkers understand only
+//! that cloud. The OpenStack stacks therefore have their own namespace. At the end, their objects
+//! are compared with their stored templates.
 
 use std::{net::IpAddr, process};
 
@@ -31,8 +32,8 @@ const NETWORKS: u64 = 3;
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// How many operations of a client's quota one OpenStack write costs, in runs that have quotas. An
-/// OpenStack write takes several times as much CPU as an ordinary write.
+/// Some runs give each client a quota of operations. An OpenStack write counts as this many
+/// operations, because it takes several times as much CPU as an ordinary write.
 const GRANTS_PER_WRITE: u32 = 3;
 
 /// The image and flavor for new servers.
@@ -146,8 +147,8 @@ async fn change(
         if quota.is_bounded() && grants.next().is_none_or(|n| n % GRANTS_PER_WRITE != 0) {
             continue;
         }
-        // Ignore the responses. Whether acknowledged writes take effect is already checked for the
-        // stacks that use the simulated cloud.
+        // The responses are not recorded. The run already uses its non-OpenStack stacks to check
+        // that acknowledged writes take effect.
         if chance.per_mille(100) {
             let request = RequestId::fresh();
             let _ = quota
@@ -206,9 +207,11 @@ impl Run {
         Ok(())
     }
 
-    /// Deletes the OpenStack stacks after a disaster and removes their objects directly from the
-    /// cloud. The new cluster cannot do this alone, because ports that it does not know about block
-    /// the deletion of their network.
+    /// Deletes the OpenStack stacks after a disaster recovery, and also deletes their objects
+    /// directly through the OpenStack API.
+    ///
+    /// Deleting the stacks is not enough. The recovered cluster may not know about some ports, and
+    /// those ports would block the deletion of their network.
     pub(super) async fn purge_openstack(&mut self) -> Result<(), String> {
         self.begin_deletion().await;
         let OpenStackTarget {

@@ -13,21 +13,20 @@ use crate::{
 /// Maximum number of actions that the API accepts in an approval.
 const MAX_APPROVED_ACTIONS: usize = 1_000;
 
-/// Text by which the harness recognizes the error that an adopted object needs replacement. All
-/// provider errors have the same code, so the harness looks for the command that the error message
-/// recommends.
+/// Part of the error message that Anneal reports when an adopted object needs replacement. The
+/// harness matches on this text because all provider errors have the same code.
 const MARK_ADVICE: &str = "anneal resource mark";
 
-/// Text that precedes the comma-separated object ids in the error that Anneal reports when a
-/// resource could adopt several objects.
+/// Part of the error message that Anneal reports when it cannot choose between several objects to
+/// adopt. The objects' ids follow this text, separated by commas.
 const CANDIDATES_PREFIX: &str = "several objects from lost clusters: ";
 
 /// Whether the cluster is recovering from a disaster, which determines the problems that the
 /// simulated operator may fix.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
-    /// Normal operation, as opposed to disaster recovery. The operator only approves actions and
-    /// retries failures. Anneal must work out by itself which objects exist.
+    /// Normal operation. The simulated operator only approves actions and retries failures. Unlike
+    /// after a disaster recovery, the operator does not tell Anneal which objects exist.
     Routine,
     /// The cluster was destroyed and bootstrapped again. The operator also decides whether
     /// interrupted creates left an object, and helps resources adopt existing objects.
@@ -42,7 +41,7 @@ pub struct Intervention {
     /// The kind of request: `retry`, `mark`, `import` or `resolve`. An approval also names the
     /// action, as in `approve replace`.
     pub kind: String,
-    /// The deletion that the request permits, if any.
+    /// Set if the request gives Anneal permission to delete an object. Describes that permission.
     pub consent: Option<Consent>,
 }
 
@@ -55,16 +54,17 @@ pub struct Operator<'a> {
     pub client: &'a Client,
     /// The cloud that holds the stacks' objects.
     pub cloud: &'a CloudProcess,
-    /// The problems that the operator may resolve.
+    /// Whether the cluster is operating normally or recovering from a disaster. The simulated
+    /// operator may fix more kinds of problem after a disaster.
     pub situation: Situation,
 }
 
 impl Operator<'_> {
-    /// Approves the stack's actions that wait for approval, then tries at most one fix, such as a
-    /// retry, on each blocked resource.
+    /// Helps a stack converge. Approves the actions that are waiting for approval, then tries at
+    /// most one fix, such as a retry, on each blocked resource.
     ///
-    /// The fix depends on the resource's error, and a retry clears that error. All resources are
-    /// therefore listed once, before any fix is tried.
+    /// Lists all resources before trying any fix. Each fix is chosen from the resource's error,
+    /// which a retry would clear.
     pub async fn attend(&self, stack: &v1::Stack) -> Vec<Intervention> {
         let mut interventions = self.approve(stack).await;
         let has_hold = stack.counts.is_some_and(|counts| counts.on_hold > 0);
@@ -80,7 +80,7 @@ impl Operator<'_> {
         interventions
     }
 
-    /// Approves the stack's held actions.
+    /// Approves the stack's actions that are waiting for approval, up to `MAX_APPROVED_ACTIONS`.
     pub async fn approve(&self, stack: &v1::Stack) -> Vec<Intervention> {
         // Return early if no action is waiting for approval. Members of the previous release always
         // report zero, so they never receive the RPCs below, which they do not implement.
@@ -138,11 +138,11 @@ impl Operator<'_> {
         reply.is_ok().then(|| intervention("retry", None))
     }
 
-    /// If the resource has an instance in the `unknown` state, tells the cluster whether its object
-    /// exists. Returns whether the cluster accepted such a request.
+    /// Finds an instance of the resource in the `unknown` state, and tells the cluster whether that
+    /// instance's object exists. Returns whether the cluster accepted the request.
     ///
-    /// Instances in other states are skipped. For example, declaring an instance absent after its
-    /// deletion failed would leak the object.
+    /// Resolving an instance in another state would be unsafe. For example, after a failed delete,
+    /// declaring the instance absent would leak the object.
     async fn resolve(&self, name: &ResourceName, resource: &v1::Resource) -> bool {
         let deposed = resource.deposed.iter();
         let deposed = deposed.map(|deposed| (deposed.instance, &deposed.observed));
@@ -155,9 +155,11 @@ impl Operator<'_> {
         false
     }
 
-    /// Tells the cluster which object belongs to `instance`. Tries the objects with the resource's
-    /// name, newest first, skipping those that another instance owns. If none is left, reports the
-    /// instance as absent. The cluster rejects these requests unless the instance is on hold.
+    /// Tells the cluster which object belongs to `instance`, whose state is unknown. Returns
+    /// whether the cluster accepted the answer, which requires the instance to be on hold.
+    ///
+    /// Tries each cloud object with the resource's name, newest first, and skips objects that
+    /// another instance owns. If no object remains, reports the instance as absent.
     async fn resolve_instance(&self, name: &ResourceName, instance: u64) -> bool {
         let Ok(mut objects) = self.cloud.inventory().await else {
             return false;
@@ -179,9 +181,9 @@ impl Operator<'_> {
             match reply.await {
                 Err(Error::Refused(refusal) | Error::AlreadyExists(refusal))
                     if refusal.reason == "physical_id_held" => {}
-                // Try the next object only if another instance owns this one. After any other
-                // error, stop: the object may belong to this instance, and declaring the instance
-                // absent could create a duplicate.
+                // Stop on success, and on any error except `physical_id_held`. After such an error,
+                // the object may still belong to this instance. Continuing could declare the
+                // instance absent, and Anneal would then create a duplicate.
                 reply => return reply.is_ok(),
             }
         }

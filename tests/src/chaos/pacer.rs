@@ -1,8 +1,9 @@
-//! Limits how many operations each client runs, so that the length of a history does not depend on
-//! machine speed.
+//! Limits how many operations each client runs, so that a fast machine records no more operations
+//! than a slow machine.
 //!
-//! At each step of a fault, the harness grants every client a quota of a few operations. A client
-//! that has used up its quota waits for the next grant, no matter how long the step takes.
+//! A fault has three steps: injection, waiting and recovery. At each step, the harness grants every
+//! client a few operations. A client that has used them waits for the next grant, however long that
+//! takes.
 
 use std::time::Duration;
 
@@ -33,7 +34,8 @@ pub(super) struct Pacer {
 }
 
 impl Pacer {
-    /// Creates a pacer. If `is_bounded` is false, clients run continuously and ignore grants.
+    /// Creates a pacer. If `is_bounded` is true, each client runs only as many operations as the
+    /// pacer has granted. Otherwise, clients run continuously.
     pub(super) fn new(is_bounded: bool) -> Self {
         let grants = watch::Sender::new(Grant {
             serial: 0,
@@ -83,8 +85,8 @@ impl Pacer {
 pub(super) struct Quota {
     grants: watch::Receiver<Grant>,
     is_bounded: bool,
-    /// Sequence number of the last `Grant` that refilled `remaining`. Ensures that each grant
-    /// refills the quota only once.
+    /// Sequence number of the last refill of `remaining`. The pacer announces each refill as a
+    /// `Grant`, and this number prevents the same `Grant` from being applied twice.
     serial: u64,
     remaining: u32,
 }

@@ -25,8 +25,9 @@ pub(super) const SLOW_POLL_INTERVAL: Duration = Duration::from_millis(400);
 const FIRST_REGRANT: Duration = Duration::from_millis(400);
 
 impl Run {
-    /// Refills every client's quota of operations. Called for each step of a fault: injection, hold
-    /// and recovery.
+    /// Lets every client run a few more operations. The harness calls this when it injects a fault,
+    /// while the fault is active, and during recovery. Does nothing if the run does not limit
+    /// operations.
     pub(super) fn grant_load(&self) {
         let Some(writes) = self.settings.writes_per_step else {
             return;

@@ -169,7 +169,8 @@ impl Reader {
     }
 }
 
-/// Maps `NotFound` to `Some(None)`, and any other error to `None`.
+/// Converts the response to a read. Returns `Some(Some(item))` if the item exists, `Some(None)` for
+/// `NotFound`, and `None` if the read failed for another reason.
 fn optional_response<T>(response: Result<T, Error>) -> Option<Option<T>> {
     match response {
         Ok(item) => Some(Some(item)),

@@ -33,7 +33,8 @@ struct ObjectGroup(Vec<(&'static ObjectKind, String)>);
 pub(super) struct FloorRun<'a> {
     pub(super) cloud: &'a OpenStack,
     pub(super) groups: usize,
-    /// Number of groups processed concurrently. Calls within a group are sequential.
+    /// Number of object groups to process concurrently. A group is a network, a subnet, a port, a
+    /// server and a volume. The API calls within a group are sequential.
     pub(super) concurrency: usize,
     /// The ID of the image from which servers boot. Both this field and `flavor` must be IDs, not
     /// names.

@@ -22,8 +22,8 @@ pub(super) struct ChangeSample {
     /// Number of resources whose creation finished after a pause or cancel. These creates may have
     /// started earlier; no event records when an action starts.
     pub(super) created_after: Option<u64>,
-    /// Whether the patched resource was first created from its old definition. That create may have
-    /// started before the patch.
+    /// Whether the resource was created with its pre-patch definition and so had to be updated
+    /// afterwards. The create may already have been running when the patch arrived.
     pub(super) created_outdated: Option<bool>,
 }
 

@@ -15,11 +15,10 @@ use crate::{
 
 /// Number of small stacks to time on the idle cluster.
 const SAMPLES: usize = 11;
-/// How long the benchmark submits no small stack before measuring, in order to produce the worst
-/// case.
+/// How long to let the large stack run alone before timing a small stack.
 ///
-/// If no small stack has been active for this long, the leader assigns a large stack's actions in
-/// bulk. The next small stack then finds the engines' queues at their longest.
+/// The wait produces the worst case. After this long without small stacks, the leader assigns the
+/// large stack's actions in bulk. The next small stack then faces the longest engine queues.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Prints the create time of a small stack on an idle cluster and while a large stack converges.

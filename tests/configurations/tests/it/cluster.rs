@@ -96,7 +96,7 @@ impl Cluster {
         (self.members.iter()).position(|it| item["address"] == it.address())
     }
 
-    /// Returns the member that runs the only action in progress.
+    /// Waits until exactly one member is running actions, and returns that member's index.
     fn executor(&self) -> usize {
         self.wait_for(["engine", "list"], |engines| {
             let busy = Vec::from_iter(engines.iter().filter(|it| it["in_flight"] != 0));

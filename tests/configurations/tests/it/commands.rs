@@ -1,4 +1,4 @@
-//! The commands and their flags.
+//! Tests the CLI commands and flags for Terraform configurations.
 
 use std::fs::{self, File};
 use std::os::unix::fs::{PermissionsExt as _, symlink};

@@ -41,8 +41,9 @@ fn deferred_object_is_not_replaced_without_a_reviewed_plan() {
         project.actions(&[]),
         ["rehearsal_thing.network: delete,create"]
     );
-    // The server's replacement is planned only after the network has been replaced. `--yes`
-    // approves only the first plan, so the apply stops before replacing the server.
+    // The first plan replaces only the network. Replacing the server takes a second plan, which is
+    // computed afterwards. `--yes` approves only the first plan, so the apply fails before it
+    // replaces the server.
     let output = project.fails(&["apply", "--yes", "--timeout", "60s"]);
     assert_eq!(
         project.cloud.take_changes(),

@@ -228,9 +228,9 @@ fn changes_outside_the_configuration_reach_omitted_modules() {
     project.cloud.set_value("outside", 9);
     assert_plans("module.secret.terraform_data.first will be updated");
 
-    // Make the cache of incremental plans stale: delete the module instance `e` with `--refresh`,
-    // which bypasses the cache, and then restore the files. The files now match the cache again,
-    // but the plan must still recreate `e`.
+    // Check that an incremental plan does not trust a stale cache. Delete the module instance `e`
+    // with `--refresh`, which bypasses the cache. Then restore the files, so that they match the
+    // cache again. The plan must still recreate `e`.
     project.edit("e = 2,", "");
     project.ok(&["apply", "--yes", "--refresh"]);
     write(&project, 0);
@@ -306,9 +306,9 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
     // Change the input of `module.region` to `south`. The module ignores changes, so its output
     // stays `north` and the plan must be empty.
     //
-    // The first planning attempt has not loaded the stored value yet, and reads the data source
-    // through the `south` provider. The second attempt must read again, because reusing that result
-    // would destroy both items.
+    // Planning takes two attempts. The first has not loaded the stored output yet, so it wrongly
+    // reads the data source through the `south` provider. The second attempt must not reuse that
+    // result, or the plan would destroy both items.
     project.edit(r#"= "north""#, r#"= "south""#);
     project.edit(r#"region["north"]"#, "region[module.region.value]");
     project.assert_no_changes();

@@ -1,4 +1,5 @@
-//! The lifecycle of objects: drift, replacements, moves, other commands, concurrency and crashes.
+//! Tests the lifecycle of objects that a Terraform configuration manages. Covers drift,
+//! replacements, moves, related CLI commands, concurrency and crashes.
 
 use std::process::{Child, Stdio};
 

@@ -1,4 +1,4 @@
-//! Plans against an existing stack.
+//! Tests planning a Terraform configuration whose stack already exists.
 
 use std::collections::BTreeMap;
 

@@ -1,4 +1,4 @@
-//! Provisioners, and the display of Terraform addresses.
+//! Tests for Terraform provisioners, and for how the CLI displays Terraform resource addresses.
 
 mod addresses;
 mod remote;

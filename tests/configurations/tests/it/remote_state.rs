@@ -77,8 +77,8 @@ fn show(project: &Project, stack: &str) -> Value {
     project.anneal().json(&["stack", "show", stack]).unwrap()
 }
 
-/// Builds the expected value of a stack's `out_of_date` field. The value states that `outputs` of
-/// the stack `net` are affected by a change of the kind `change`.
+/// Builds the expected `out_of_date` field of a stack that reads outputs from the stack `net`.
+/// `change` says what happened to `net`, and `outputs` names the affected outputs.
 fn net_was(change: &str, outputs: &[&str]) -> Value {
     json!([{ "namespace": "default", "name": "net", "change": change, "outputs": outputs }])
 }

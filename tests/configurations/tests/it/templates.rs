@@ -58,8 +58,8 @@ fn edit(project: &Project, old: &str, new: &str) {
     project.write("app.yaml", &template.replacen(old, new, 1));
 }
 
-/// Runs `anneal up`, and returns the changes that `project.cloud` has recorded since they were last
-/// taken.
+/// Runs `anneal up`, then returns and clears the fake cloud's change log. The log has entries such
+/// as `create NAME`.
 fn up(project: &Project) -> Vec<String> {
     project.ok(&UP);
     project.cloud.take_changes()
@@ -128,9 +128,9 @@ fn old_workload_is_deleted_through_the_old_cluster() {
     assert_eq!(new.cloud.take_changes(), ["create app"]);
 }
 
-/// Returns a project for the `REMOTE` template, in which the `workload` provider takes its endpoint
-/// from the `comment` of the resource `cluster`. That property can be updated without a
-/// replacement.
+/// Returns a variant of the `REMOTE` project in which a provider's endpoint can change without
+/// replacing the resource `cluster`. The `workload` provider reads its endpoint from the `comment`
+/// property of `cluster`, which can be updated in place.
 fn project_with_mutable_address() -> Project {
     project(&REMOTE.replace("place", "comment"))
 }
@@ -187,8 +187,8 @@ fn address_that_changes_in_place_replaces_the_workload() {
     project.ok(&["apply", "app.yaml", "--yes", &address_of(&new)]);
     assert_eq!(old.cloud.take_changes(), ["create app", "delete app"]);
     assert_eq!(new.cloud.take_changes(), ["create app"]);
-    // Both clouds assigned the same id to `app`. The new object's survival therefore proves that
-    // the delete went to the old cloud.
+    // `app` has the same id in both clouds, so a delete sent to the new cloud by mistake would have
+    // removed the new object. Check that the object still exists.
     assert_eq!(new.cloud.object("app")["id"], id);
 }
 

@@ -57,8 +57,8 @@ const PASSWORD: &str = r#"
 
 const APPLY_WITH_PASSWORD: [&str; 4] = ["apply", "--yes", "-var", "password=hunter2"];
 
-/// Creates a project in which the test provider sends a new password only if another argument
-/// changes too, as real providers do.
+/// Creates a project with the test provider in `keep_password` mode. Like real providers, the test
+/// provider then ignores a changed password unless another argument changes too.
 fn with_password(source: &str) -> Project {
     let project = Project::new(source).with_provider();
     project.write("../mode", "keep_password");
@@ -190,8 +190,8 @@ fn ephemeral_resource_is_opened_once_for_an_apply_and_closed() {
         }"#,
     );
     project.apply();
-    // Expect three opens of the ephemeral resource: one for the displayed plan, one when the apply
-    // plans again, and one that all five creates share.
+    // The ephemeral resource is opened three times. The first open is for the plan that the user
+    // sees. The second is for the plan that the apply recomputes. All five creates share the third.
     let calls = project.take_calls();
     assert_eq!(calls["OpenEphemeralResource"], 3);
     assert_eq!(calls["CloseEphemeralResource"], 3);

@@ -354,7 +354,8 @@ pub(crate) fn handle(world: &mut World, mut request: ApiRequest) -> ApiResult {
     if let ["quotas", project] = path {
         return quota(&mut world.balancers.quotas, method, project, &request.body);
     }
-    // Members and rules are nested under their parent's URL.
+    // Pool members and L7 rules have nested URLs, such as `pools/ID/members`. Split the parent's ID
+    // from the rest of the path.
     let (parent_id, path) = match path {
         [_, parent_id, plural @ ("members" | "rules"), rest @ ..] => {
             (Some(*parent_id), [&[*plural], rest].concat())

@@ -40,7 +40,7 @@ impl StagedItems {
 /// Records which objects of a stack may be destroyed, and why. Resources are identified by name.
 #[derive(Debug, Default)]
 pub(super) struct Ledger {
-    /// The definitions of the newest revision.
+    /// The digest of each resource's definition in the stack's newest revision, by resource name.
     declared: BTreeMap<Text, Digest>,
     /// Instances whose destruction was approved by an applied plan or by an operator.
     approved: BTreeSet<InstanceId>,
@@ -51,26 +51,29 @@ pub(super) struct Ledger {
     /// Resources that a user changed by submitting directly, without a plan, and their transitive
     /// dependents. Such a submission implies consent to replace them.
     submitted: BTreeSet<Text>,
-    /// Resources that were up to date until drift or an automatic revision made another change
-    /// necessary. No user requested that change, so consent given for an earlier change does not
-    /// cover it.
+    /// Resources that were up to date, but must now change because of drift or an automatic
+    /// revision. No user requested the new change. Permission to destroy an object during an
+    /// earlier change therefore does not apply.
     repairing: BTreeSet<Text>,
-    /// Resources whose pending change may legitimately wait for approval, because the change was
-    /// caused by drift, a plan, or anything else other than a user's direct submission.
+    /// Resources for which waiting for approval is not a violation. Only changes that a user
+    /// submits directly must never wait. These resources have a pending change with another cause,
+    /// such as drift or a plan.
     pub(super) disturbed: BTreeSet<Text>,
-    /// Resources that the current log entry changes without a user's request. `propagate` extends
-    /// the effect to the resources that reference them.
+    /// Resources that the current log entry changes without a user's request, for example to repair
+    /// drift. `propagate` drains this set, and treats the resources' dependents as automatically
+    /// changed too.
     newly_automatic: BTreeSet<Text>,
     /// Resources whose drift the current entry starts to repair.
     newly_drifted: BTreeSet<Text>,
-    /// Instances that had reached their desired state before drift affected them. Any approval
-    /// given before the drift is outdated, and does not permit replacing them.
+    /// Instances that were up to date and then drifted, or whose dependency drifted. An approval
+    /// from before the drift does not permit replacing them.
     overtaken: BTreeSet<InstanceId>,
     /// Set if the log entry being processed is a change that a user submitted directly, instead of
     /// by applying a plan.
     is_submitting: bool,
-    /// Set from the time the cluster starts to enforce consent until the stack next converges.
-    /// Pending changes may be older than the enforcement, so they are assumed to have consent.
+    /// Whether the stack's pending changes may date from before the cluster began to require
+    /// consent for destroying objects. Such changes are assumed to have consent. Cleared when the
+    /// stack next converges.
     predates_consent: bool,
 }
 
@@ -101,8 +104,8 @@ impl Ledger {
         }
     }
 
-    /// Returns whether the resource's pending change comes only from a user who changed or removed
-    /// the resource, and not from drift or another cause. Such a change must not wait for approval.
+    /// Returns whether the resource's pending change was caused only by a user editing or removing
+    /// the resource. Such a change must never wait for approval, unlike a change caused by drift.
     pub(super) fn is_plain(&self, model: &ReferenceModel, id: ResourceId) -> bool {
         let name = &model.resources[&id].name;
         match model.is_desired(id) {
@@ -186,8 +189,8 @@ impl Ledger {
         for instance in &self.marked {
             let row = entry.before.instances.get(instance);
             if let Some(row) = row.filter(|row| row.drift == Some(ReportedDrift::Marked)) {
-                // An operator marked this instance as unhealthy, so the next change to its stack
-                // replaces the instance. The change being recorded here triggers that replacement.
+                // An instance that an operator marked as unhealthy is replaced at the stack's next
+                // change. This is that change, so record the resource as affected.
                 let name = &entry.before.resources[&row.resource].name;
                 self.disturbed.insert(name.clone());
                 self.repairing.clear();
@@ -208,9 +211,11 @@ impl Ledger {
         }
     }
 
-    /// Records that a user applied a plan. The plan permits destroying only the instances that it
-    /// lists. Consent from earlier changes that were submitted without a plan is withdrawn, unless
-    /// the stack still has changes queued.
+    /// Records that a user applied a plan, which permits destroying only the instances that the
+    /// plan lists.
+    ///
+    /// Earlier changes that were submitted without a plan implied permission to replace their
+    /// resources. The plan withdraws that permission, unless the stack still has changes queued.
     fn record_plan(
         &mut self,
         id: StackId,
@@ -260,8 +265,9 @@ impl Ledger {
         self.newly_automatic.insert(name.clone());
     }
 
-    /// Adds the transitive dependents of changed resources to the ledger's sets, because a change
-    /// also affects the resources that reference the changed resource.
+    /// Extends the changes recorded for this log entry to all transitive dependents, because a
+    /// change also affects the resources that reference the changed resource. For example, the
+    /// dependents of a resource in `submitted` are added to `submitted`.
     pub(super) fn propagate(&mut self, id: StackId, entry: &Entry, is_enforced: bool) {
         let mut automatic = std::mem::take(&mut self.newly_automatic);
         let mut drifted = std::mem::take(&mut self.newly_drifted);
@@ -283,8 +289,9 @@ impl Ledger {
             return;
         }
         add_dependents(&mut automatic, id, entry.after);
-        // `repairing` is only for changes that no user requested. If this log entry also contains a
-        // user's submission, the cause of each change is ambiguous, so leave `repairing` as it is.
+        // Add the automatic changes to `repairing`, which tracks changes that no user requested.
+        // Skip this if the same log entry also contains a user's submission, because the user may
+        // then have caused those changes.
         let is_mixed = std::mem::take(&mut self.is_submitting);
         let automatic = automatic.into_iter().filter(|_| !is_mixed);
         self.repairing
@@ -293,8 +300,11 @@ impl Ledger {
         add_dependents(&mut self.disturbed, id, entry.after);
     }
 
-    /// Removes settled resources from `repairing` and `disturbed`. Once the stack has converged,
-    /// discards all consent except for the instances that are marked unhealthy.
+    /// Discards the records of changes that have finished.
+    ///
+    /// A resource leaves `repairing` and `disturbed` when it matches the newest revision. When the
+    /// whole stack has converged, every permission to destroy an object expires, except for
+    /// instances that are marked unhealthy.
     pub(super) fn expire(&mut self, id: StackId, model: &ReferenceModel) {
         self.repairing.retain(|name| !is_settled(id, model, name));
         self.disturbed.retain(|name| !is_settled(id, model, name));
@@ -323,8 +333,8 @@ fn is_settled(id: StackId, model: &ReferenceModel, name: &Text) -> bool {
     })
 }
 
-/// Adds the resources whose desired or applied definition references a member of `set`,
-/// transitively.
+/// Extends `set` with the names of all resources that reference a resource in `set`, directly or
+/// transitively. References in both the desired definition and the last applied definition count.
 fn add_dependents(set: &mut BTreeSet<Text>, id: StackId, model: &ReferenceModel) {
     loop {
         let dependent = model.resources.iter().find(|(resource, row)| {

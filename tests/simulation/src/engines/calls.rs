@@ -18,8 +18,8 @@ use crate::world::{Call, CallKind, CallResponse, ObjectProperties, attributes};
 
 use crate::engines::{AssignmentStage, Engine, EngineEnv, StepResult};
 
-/// Returns the scope within which the call's physical id is unique. The engine reports this scope
-/// together with the call's result.
+/// Returns the `ReportedScope` that the engine sends with the call's result. The scope identifies
+/// the service that issued the physical id, because ids are unique only within a service.
 pub(crate) fn scope_of(call: &Call) -> ReportedScope {
     let scope = IdScope {
         location: call.location,
@@ -303,8 +303,8 @@ fn false_response(
     None
 }
 
-/// Converts the response to an import into an action result. A failed import never has side
-/// effects.
+/// Converts the provider's response to an import call into the result that the engine reports to
+/// the leader. A failed import is always reported as having had no side effects.
 fn import_result(action: Action, response: &CallResponse, rng: &mut SimRng) -> ActionResult {
     match (action, response) {
         (Action::Probe, CallResponse::Present(id, content)) => ActionResult::Probed(
@@ -370,8 +370,8 @@ pub fn random_failure(
     }
 }
 
-/// Selects arbitrary instances for the provider to report as also needing replacement when another
-/// object is replaced. These instances need not depend on the replaced object.
+/// When an object needs replacement, the report can list other instances that need replacement too.
+/// Returns an arbitrary list for that purpose, which may include unrelated instances.
 ///
 /// Protected instances are excluded, because they would block the replacement forever.
 fn cascade_candidates(rows: &Rows) -> Vec<InstanceId> {

@@ -15,17 +15,20 @@ impl ReferenceModel<'_> {
         assignment.is_some_and(|it| !it.lost && it.action == Action::Delete)
     }
 
-    /// Returns whether a running delete can still be called off. On a first attempt, the engine can
-    /// decline the delete if the resource is declared again. Retries and deletes of tainted
-    /// instances cannot be called off.
+    /// Returns whether the instance's assigned delete can still be cancelled.
+    ///
+    /// If the resource is declared again, the engine can decline to start the delete. This applies
+    /// only to the first attempt, and never to a tainted instance.
     pub fn is_delete_revocable(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_first = row.assignment.as_ref().is_some_and(|it| it.first_delete);
         self.is_deleting(instance) && is_first && !row.tainted
     }
 
-    /// Returns whether the instance must be deleted early, either because a dependency is being
-    /// replaced delete-before-create or because a plan lists the instance in a `DeleteFirst` step.
+    /// Returns whether the instance must be deleted before other work can proceed.
+    ///
+    /// This happens in two cases. A dependency is being replaced delete-before-create, and this
+    /// instance must be deleted with it. Or a plan lists the instance in a `DeleteFirst` step.
     pub fn is_cascade_deleted(&self, instance: InstanceId) -> bool {
         if self.is_deleted_first(instance) {
             return self.is_deleting(instance) || self.is_idle_and_present(instance);
@@ -49,8 +52,9 @@ impl ReferenceModel<'_> {
         if self.is_never_deleted(instance) || self.is_never_deleted(upstream) {
             return false;
         }
-        // An instance that has to be deleted in any case always goes before `upstream`. A first
-        // delete attempt does not count as such a case, because the engine can still call it off.
+        // If `instance` will be deleted regardless of `upstream`, always delete `instance` first.
+        // This includes an instance whose deletion has begun. The exception is a first delete
+        // attempt that is still assigned, because the engine may yet decline to run it.
         let can_be_declined =
             self.is_deleting(instance) && row.assignment.as_ref().is_some_and(|it| it.first_delete);
         if row.role != Role::Current

@@ -1,6 +1,7 @@
-//! Computes which actions are held for an operator's approval. The reference model trusts the
-//! consent that is stored in the rows. The [oracle](crate::consent) separately checks consent
-//! against the log.
+//! Computes which actions are waiting for an operator's approval.
+//!
+//! This module assumes that the approvals stored in the state machine's rows are correct. The
+//! [oracle](crate::consent) checks consent separately, using the commands in the log.
 
 use anneal_statemachine::row::Hold;
 
@@ -22,8 +23,8 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether drift repair is suspended for the instance, because many objects vanished at
-    /// once or because the drift keeps recurring.
+    /// Returns whether repairing the instance's drift needs an operator's approval. Automatic
+    /// repair stops when many objects vanish at once, or when the drift keeps recurring.
     pub fn is_repair_held(&self, instance: InstanceId) -> bool {
         let hold = self.instances[&instance].consent.hold.as_deref();
         matches!(hold, Some(Hold::MassVanish | Hold::RecurringDrift))
@@ -37,9 +38,11 @@ impl ReferenceModel<'_> {
         matches!(observed, ObservedState::Present { .. }) && !self.in_flight(instance)
     }
 
-    /// Returns whether the resource's type has changed and its dependencies are settled, so that
-    /// the instance could be replaced now. If so, the replacement must be waiting for consent,
-    /// because the state machine would otherwise have started it already.
+    /// Returns whether the instance is ready to be replaced because its resource's type has
+    /// changed. All dependencies must be settled.
+    ///
+    /// The state machine starts such a replacement immediately if it has consent. So `true` implies
+    /// that the replacement is waiting for approval.
     fn is_type_change_due(&self, instance: InstanceId) -> bool {
         let id = self.instances[&instance].resource;
         !self.has_desired_type(instance)

@@ -49,7 +49,8 @@ pub enum Phase {
     Settled,
     /// The resource has exhausted its attempts or cannot be placed on a host.
     Failed,
-    /// An operator must resolve the instance's state or approve its replacement.
+    /// The resource is waiting for an operator, who must either specify whether the object exists
+    /// or approve its replacement.
     OnHold,
     /// The resource is no longer declared but still has instances.
     Unwanted,
@@ -66,7 +67,8 @@ pub enum Obstacle {
     InFlight,
     /// Some dependencies are unsettled. Holds their number.
     UnsettledDependencies(usize),
-    /// Some dependents have an action running. Holds their number.
+    /// The action must wait for actions that are running on dependents. Holds the number of those
+    /// dependents.
     DependentsInFlight(usize),
     /// Another instance still depends on this one.
     StillRequired,
@@ -78,15 +80,16 @@ pub enum Obstacle {
     PredecessorFirst(InstanceId),
     /// The resource's current instance must be deleted first.
     DeleteFirst(InstanceId),
-    /// The instance must be probed first.
+    /// The instance's state is unknown, so a provider must read (probe) the object first.
     ProbeFirst,
     /// The state of this dependency is unknown, so its provider must read (probe) it first.
     ProbeOrder(InstanceId),
     /// An earlier provider call got no response and may still take effect.
     LateEffect,
-    /// The dependencies are on different hosts.
+    /// The resource must run on the same host as its dependencies, but they are on different hosts.
     HostsDiffer,
-    /// The new object needs a name that is still used by this instance, which awaits deletion.
+    /// The new object's name is still in use. Holds the old instance that has the name and is
+    /// waiting to be deleted.
     NameHeld(InstanceId),
     /// The retry backoff has not elapsed.
     BackingOff,
@@ -98,7 +101,7 @@ pub enum Obstacle {
     OnHold(InstanceId),
     /// The action is waiting for a signal and has not timed out.
     Signal,
-    /// The resource is paused at a hook.
+    /// The resource is paused at a hook, which is a breakpoint that an operator must clear.
     Hook,
     /// A deletion or replacement needs an operator's approval.
     Held,
@@ -114,7 +117,8 @@ pub struct ReferenceModel<'a> {
     /// Resource ids by stack and name.
     pub names: BTreeMap<(StackId, Text), ResourceId>,
     pub instances: BTreeMap<InstanceId, &'a InstanceRow>,
-    /// Lost hosts whose instances are still being removed from the state.
+    /// Hosts that an operator has declared permanently lost (`ForgetHost`), and whose instances the
+    /// state machine has not finished removing.
     pub forgetting: BTreeSet<Text>,
     /// The cluster's feature level.
     pub level: u32,
@@ -128,7 +132,8 @@ pub struct ReferenceModel<'a> {
     pub access_changed: u64,
     /// The current instance of each resource.
     pub current: BTreeMap<ResourceId, InstanceId>,
-    /// The deposed instances of each resource.
+    /// The deposed instances of each resource: instances that are no longer current, for example
+    /// after a replacement, but have not been deleted yet.
     pub deposed: BTreeMap<ResourceId, Vec<InstanceId>>,
     /// The direct dependents of each instance.
     pub dependents: BTreeMap<InstanceId, BTreeSet<InstanceId>>,
@@ -245,9 +250,10 @@ impl<'a> ReferenceModel<'a> {
         settled
     }
 
-    /// Returns whether `resource` has been notified that its dependency `upstream` settled. The
-    /// notification can lag, because the state machine spreads it over several log entries if
-    /// `upstream` has many dependents.
+    /// Returns whether `resource` has been notified that its dependency `upstream` settled.
+    ///
+    /// If `upstream` has many dependents, the state machine notifies only some of them per log
+    /// entry. Returns `false` only while `resource` is waiting for its turn.
     pub fn is_notified(&self, upstream: ResourceId, resource: ResourceId) -> bool {
         let mut cursors = self.stacks.values().flat_map(|stack| &stack.settling);
         cursors
@@ -255,17 +261,18 @@ impl<'a> ReferenceModel<'a> {
             .is_none_or(|cursor| resource <= cursor.through)
     }
 
-    /// When `upstream` stops being settled, the state machine may need several log entries to
-    /// notify all dependents. Returns the progress of that notification, or `None` if none is in
-    /// progress.
+    /// Returns how far the state machine has got in notifying dependents that `upstream` is no
+    /// longer settled. Notifying all of them can take several log entries. Returns `None` if no
+    /// such notification is in progress.
     pub fn unsettling(&self, upstream: ResourceId) -> Option<UnsettleCursor> {
         let mut all = self.stacks.values().flat_map(|stack| &stack.unsettling);
         all.find(|unsettling| unsettling.resource == upstream)
             .copied()
     }
 
-    /// Returns whether `upstream` is settled as far as its dependent `resource` knows. This can lag
-    /// behind the true state, because notifying dependents may take several log entries.
+    /// Returns whether `resource` currently considers its dependency `upstream` settled. That view
+    /// can be stale, because the state machine may need several log entries to notify all
+    /// dependents of a change.
     pub fn sees_as_settled(&self, resource: ResourceId, upstream: ResourceId) -> bool {
         match self.unsettling(upstream) {
             Some(cursor) => cursor.after < resource && resource <= cursor.through,
@@ -308,8 +315,11 @@ impl<'a> ReferenceModel<'a> {
         predecessor.filter(|earlier| earlier.fallback_after.is_some())
     }
 
-    /// Returns the definition to apply and the traits of its type. This is the desired definition,
-    /// unless the resource has fallen back to its previous definition after a failed replacement.
+    /// Returns the digest of the definition that the resource should converge to, and the traits of
+    /// its type.
+    ///
+    /// Normally this is the declared definition. After a failed replacement, the resource may have
+    /// fallen back to its previous definition, which is then returned instead.
     pub fn target_definition(&self, resource: ResourceId) -> Option<(Digest, TypeTraits)> {
         let desired = self.resources.get(&resource)?.desired.as_ref()?;
         let definition = desired.definition?;
@@ -386,7 +396,7 @@ impl<'a> ReferenceModel<'a> {
             || self.is_cascade_deleted(instance)
     }
 
-    /// Returns whether the resource is paused at a hook.
+    /// Returns whether the resource is paused at a hook, a breakpoint that an operator must clear.
     pub fn is_at_hook(&self, resource: ResourceId) -> bool {
         let hooks = self.resources[&resource].hooks.as_ref();
         hooks.is_some_and(|hooks| hooks.waiting_at.is_some())
@@ -411,8 +421,9 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
-    /// Returns `Some` if the resource is only waiting for a signal. The inner value is the deadline
-    /// on the state machine's clock, if any.
+    /// Returns `None` unless the resource is only waiting for an external signal. Otherwise returns
+    /// `Some(Some(deadline))`, on the state machine's clock, or `Some(None)` if the wait has no
+    /// deadline.
     pub fn awaits_signal(&self, resource: ResourceId) -> Option<Option<u64>> {
         let awaits = self.signal_wait(resource)?;
         let same = Some(awaits.fingerprint) == self.desired_fingerprint(resource);
@@ -439,8 +450,9 @@ impl<'a> ReferenceModel<'a> {
     }
 }
 
-/// Returns whether the stack has queued changes, or has yet to notify some resources that a
-/// dependency became settled or unsettled.
+/// Returns whether the state machine has unfinished bookkeeping for the stack. Either changes are
+/// still queued, or some resources have not yet been notified that a dependency became settled or
+/// unsettled.
 pub fn has_pending_changes(stack: &StackRow) -> bool {
     !stack.queue.is_empty() || !stack.settling.is_empty() || !stack.unsettling.is_empty()
 }

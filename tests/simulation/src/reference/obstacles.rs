@@ -100,7 +100,8 @@ impl ReferenceModel<'_> {
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Returns the obsolete instance that is still using the name this resource needs.
+    /// If another instance's object has the name that this resource needs, and that instance is due
+    /// for deletion, returns that instance.
     pub fn obsolete_name_holder(&self, resource: ResourceId) -> Option<InstanceId> {
         let holder = self.retry_state(RetrySubject::Resource(resource))?.holder?;
         (self.instances.contains_key(&holder) && self.is_obsolete(holder)).then_some(holder)
@@ -124,11 +125,12 @@ impl ReferenceModel<'_> {
         row.observed == ObservedState::Unknown && (row.on_hold || !row.traits.can_probe)
     }
 
-    /// Returns whether a create with an unknown outcome may be resent with the same idempotency
-    /// key, before that outcome is known.
+    /// Returns whether an interrupted create may be sent again although the first call might still
+    /// take effect.
     ///
-    /// The provider must honour idempotency keys, and the desired state must be unchanged. Also, a
-    /// probe must have found no object, and the object must never have been seen.
+    /// The retry reuses the idempotency key, so the provider must honour such keys and the desired
+    /// state must be unchanged. In addition, a probe must have found no object, and the object must
+    /// never have been seen.
     pub fn can_repeat_create(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let Some(effect) = &row.effect else {
@@ -224,8 +226,9 @@ impl ReferenceModel<'_> {
             .and_then(|stack| self.stack_obstacle(stack))
     }
 
-    /// Returns whether the dependency `upstream` has an unknown state and must be probed before its
-    /// dependents. Returns `false` if its attempts have failed or it is waiting for an operator.
+    /// Returns whether the dependents of `upstream` must wait until its actual state has been read
+    /// (probed). They must wait while that state is unknown, unless `upstream` has run out of
+    /// attempts or is waiting for an operator.
     pub fn must_probe_first(&self, upstream: InstanceId) -> bool {
         let failed = self
             .retry_state(RetrySubject::Instance(upstream))
@@ -237,9 +240,10 @@ impl ReferenceModel<'_> {
         unknown && !self.needs_operator(upstream) && !failed
     }
 
-    /// Returns the time until which the object of an interrupted provider call may still appear:
-    /// the call's deadline plus the provider's listing delay. Returns `None` unless a probe has
-    /// already found no object.
+    /// Returns the time until which an interrupted provider call may still make an object appear.
+    /// This is the call's deadline plus the time that a new object can take to show up in listings.
+    ///
+    /// Returns `None` unless a probe has already looked for the object and found nothing.
     pub fn late_effect_until(&self, instance: InstanceId) -> Option<u64> {
         let row = self.instances[&instance];
         let effect = row.effect.as_ref().filter(|effect| effect.seen_absent)?;
@@ -286,8 +290,9 @@ impl ReferenceModel<'_> {
                 ..
             }
         );
-        // Keep a replaced instance until its replacement has settled. Tainted instances are exempt:
-        // they stem from a partial create or a late report, so no replacement is pending for them.
+        // In a create-before-delete replacement, keep the old instance until the new instance has
+        // settled. A tainted instance need not wait. Such an instance is left over from a partial
+        // create or a late report, and has no pending replacement.
         if deposed
             && !first
             && !row.tainted
@@ -338,17 +343,17 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether a delete-before-create replacement must wait for the dependent `downstream`
-    /// before deleting the old instance.
+    /// Returns whether `downstream` delays the deletion of an instance on which it depends. Applies
+    /// when that instance must be deleted before its replacement is created.
     pub fn blocks_early_delete(&self, downstream: InstanceId) -> bool {
         self.in_flight(downstream)
             || self.instances[&downstream].observed == ObservedState::Unknown
-            // A dependent that must itself be deleted for the replacement to proceed always blocks,
-            // even if its delete has failed.
+            // If the replacement requires deleting this dependent too, wait for that deletion, even
+            // if it has already failed.
             || self.is_cascade_deleted(downstream)
             || (self.is_obsolete(downstream)
-                // Otherwise, do not wait for a dependent whose delete has failed, because its
-                // retries may never succeed.
+                // This dependent is being deleted for an unrelated reason. Stop waiting once its
+                // delete has failed, because the retries may never succeed.
                 && !self.has_failed(RetrySubject::Instance(downstream))
                 && matches!(
                     self.delete_obstacle(downstream),
@@ -386,8 +391,8 @@ impl ReferenceModel<'_> {
             let exhausted = self.has_failed(RetrySubject::Resource(resource));
             let unknown = self.instances[&current].observed == ObservedState::Unknown;
             if exhausted && !unknown && self.is_obsolete(current) {
-                // All attempts for the resource have failed. Report `Failed` even though some work
-                // remains: the resource's current instance still has to be deleted.
+                // The resource has used up its attempts, so its phase is `Failed`. The pending
+                // deletion of its current instance does not change the phase.
                 return Some(Phase::Failed);
             }
             let is_due = self.is_obsolete(current) || self.sees_all_as_settled(resource);
@@ -418,8 +423,8 @@ impl ReferenceModel<'_> {
         }
         let failed = |(obstacle, subject): &(Option<Obstacle>, RetrySubject)| match obstacle {
             Some(Obstacle::Failed | Obstacle::FailedUntilRetry) => true,
-            // The retry delay has elapsed, but a failed action still counts as failed until its
-            // retry is assigned to an engine.
+            // No retry delay blocks the action. If the action failed earlier, it still counts as
+            // failed until the retry is assigned to an engine.
             None | Some(Obstacle::Stack(_)) => self.has_failed(*subject),
             _ => false,
         };

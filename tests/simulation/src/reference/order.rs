@@ -14,9 +14,9 @@ impl<'a> ReferenceModel<'a> {
         self.plan(resource).map_or(&[], |plan| &plan.order)
     }
 
-    /// Returns whether the last applied plan lists the instance as skipped, and its definition has
-    /// not changed since. A skipped instance is not updated when the values that it references
-    /// change.
+    /// Returns whether the last applied plan told Anneal to skip this instance. A skipped instance
+    /// is not updated when the values that it references change. The skip ends when the resource's
+    /// own definition changes.
     pub fn is_skipped(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let plan = self.plan(row.resource);
@@ -73,8 +73,8 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
-    /// If the plan deletes an instance of `resource` in a `DeleteLast` step, returns the resources
-    /// whose actions must finish before that step can run.
+    /// Returns the resources whose actions must finish before the stack's plan may delete an
+    /// instance of `resource`. Considers only deletions in the plan's `DeleteLast` steps.
     pub fn delays_last_deletion(&self, resource: ResourceId) -> Vec<ResourceId> {
         let (steps, stack) = (self.steps(resource), self.resources[&resource].stack);
         let unfinished = |step: &PlannedStep| -> Vec<ResourceId> {

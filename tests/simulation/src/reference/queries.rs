@@ -8,7 +8,7 @@ use anneal_statemachine::row::{EngineRow, InstanceRow, LeaseState, ObservedState
 
 use super::*;
 
-/// Placement and chunk queries.
+/// Queries about where an action may run, and which actions may be batched into a chunk.
 impl ReferenceModel<'_> {
     /// Returns whether the resource's type is bound to a host.
     pub fn is_host_bound(&self, resource: ResourceId) -> bool {
@@ -52,9 +52,11 @@ impl ReferenceModel<'_> {
             .or_else(|| self.dependency_hosts(resource).into_iter().next())
     }
 
-    /// Returns the host that must probe the instance after an interrupted provider call, if the
-    /// choice is restricted. Some calls keep running after their engine dies, and only their host
-    /// can determine the outcome.
+    /// Returns the only host that can determine the outcome of the instance's interrupted provider
+    /// call, or `None` if no such restriction applies.
+    ///
+    /// Some calls keep running after their engine dies. Only the host that started such a call can
+    /// find out how it ended.
     pub fn pinned_host(&self, instance: InstanceId) -> Option<Text> {
         let row = self.instances[&instance];
         let is_lost = row.observed == ObservedState::Unknown && !self.in_flight(instance);
@@ -62,9 +64,11 @@ impl ReferenceModel<'_> {
         effect.host.clone()
     }
 
-    /// Returns whether the resource's create can be part of a chunk, a batch that an engine runs
-    /// without contacting the leader. The resource must have no instances and not be paused at a
-    /// hook. Its type must support probes or have no external object.
+    /// Returns whether the resource's create may be batched into a chunk. An engine runs all
+    /// actions of a chunk without contacting the leader.
+    ///
+    /// The resource must have no instances and must not be paused at a hook. In addition, either
+    /// its provider can read an object's state, or its type has no external object.
     pub fn is_chunkable(&self, resource: ResourceId) -> bool {
         !self.current.contains_key(&resource)
             && !self.deposed.contains_key(&resource)
@@ -81,8 +85,9 @@ impl ReferenceModel<'_> {
         definition.is_some_and(|definition| engine.offers.contains(&definition.type_name))
     }
 
-    /// Returns whether the instance can be appended to the batch of deletes `chunk`: only its
-    /// dependents block its deletion, and all of them are in `chunk`.
+    /// Returns whether the instance can be appended to `chunk`, an ordered batch of deletes. The
+    /// instance must be waiting only for its dependents to be deleted, and all those dependents
+    /// must already be in the batch.
     pub fn can_join_delete_chunk(
         &self,
         instance: InstanceId,
@@ -134,9 +139,11 @@ impl ReferenceModel<'_> {
         })
     }
 
-    /// Returns whether the leader should propose an `Advance` entry, which continues work that
-    /// spans several entries: queued stack changes, forgetting a host, or removing expired rollback
-    /// data.
+    /// Returns whether the leader should propose an `Advance` entry.
+    ///
+    /// Some work does not fit into a single log entry, and each `Advance` does the next portion.
+    /// Such work includes applying queued stack changes, removing a lost host's instances, and
+    /// deleting expired rollback data.
     pub fn wants_advance(&self) -> bool {
         self.stacks.values().any(|row| has_pending_changes(row))
             || !self.forgetting.is_empty()
@@ -184,8 +191,8 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether the stack has an instance on a host with no engine. Returns `false` if the
-    /// whole cluster has no engines.
+    /// Returns whether an instance of the stack is tied to a host on which no engine is running.
+    /// Returns `false` if no engine is running anywhere in the cluster.
     fn has_lost_host(&self, stack: StackId) -> bool {
         let live = |engine: &&&EngineRow| engine.lease != LeaseState::Expired;
         let hosts: BTreeSet<&Text> = self
@@ -230,8 +237,8 @@ impl ReferenceModel<'_> {
 
     /// Returns whether an action is running, or can start now or after a delay.
     pub fn can_progress(&self, stack: StackId) -> bool {
-        // Deleting a stack includes removing its rollback data in the background, which counts as
-        // progress.
+        // A stack that is being deleted is still making progress while its rollback data is removed
+        // in the background.
         if self.stacks[&stack].deleting && self.expired_undo_records().any(|(of, _)| of == stack) {
             return true;
         }

@@ -38,10 +38,11 @@ impl AccessModel {
         }
     }
 
-    /// Applies a request to this model and returns the expected outcome.
+    /// Applies an access control request to this model and returns the expected outcome.
     ///
-    /// The state machine limits how many expired tokens and revocations one log entry removes. The
-    /// model ignores that limit, because a history never has enough of them to reach it.
+    /// The model removes all outdated tokens and revocations at once, whereas the state machine
+    /// removes a limited number per log entry. A simulation run never reaches that limit, so the
+    /// results are the same.
     fn apply(&mut self, kind: &CommandKind, wall_ms: u64, index: u64) -> Outcome {
         match kind.clone() {
             CommandKind::CreateToken { token, .. } => {
@@ -84,8 +85,8 @@ impl AccessModel {
     }
 }
 
-/// Returns a random expiry time between 40 days ago and 20 days from now. The range includes the
-/// past because a history lasts only minutes, so tokens would otherwise never expire.
+/// Returns a random expiry time between 40 days ago and 20 days from now. A simulation run covers
+/// only minutes, so expired tokens would never be tested without times in the past.
 fn random_expiry(wall_ms: u64, rng: &mut SimRng) -> u64 {
     wall_ms - 40 * DAY_MS + rng.below(60 * DAY_MS)
 }
@@ -122,7 +123,8 @@ fn random_certificate(name: Text, wall_ms: u64, rng: &mut SimRng) -> Revocation 
 impl Sim {
     /// Sends several access control requests in a row, occasionally resending a request.
     pub fn change_access(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
-        // The leader does not propose these commands below the feature level that introduced them.
+        // Skip this step if the cluster's feature level is too old for access control. A real
+        // leader would not propose these commands either.
         if self.reference().level < Feature::AccessControl.since() {
             return Ok(());
         }

@@ -1,5 +1,5 @@
-//! Simulates the events that affect consent: plans, automatic revisions, operator approvals and
-//! false drift reports.
+//! Simulates the events that determine whether Anneal has permission (consent) to destroy an
+//! object: plans, automatic revisions, operator approvals and false drift reports.
 //!
 //! This module must not depend on how the state machine decides about consent.
 
@@ -17,9 +17,12 @@ use crate::sim::plans::random_actions;
 use crate::users::stack_named;
 
 impl Sim {
-    /// Randomly labels a change as a direct submission, an applied plan, a scaling signal or an
-    /// automatic revision. A plan approves random instances, so it may include instances that need
-    /// no replacement and omit instances that do.
+    /// Randomly chooses the origin of a change, which determines the objects that the change may
+    /// destroy. The origin is a direct submission, an applied plan, a scaling signal or an
+    /// automatic revision.
+    ///
+    /// A plan approves random instances, so it may approve more or fewer replacements than the
+    /// change needs.
     pub fn choose_consent(&self, kind: &mut CommandKind, rng: &mut SimRng) {
         let change = match kind {
             CommandKind::ChangeStack(change) => change,
@@ -60,7 +63,8 @@ impl Sim {
         difference.automatic = matches!(difference.consent, Consent::Removals | Consent::Withheld);
     }
 
-    /// Approves each held action with the given probability. Returns whether any was approved.
+    /// Approves each action that is waiting for approval, with a probability of `percent` percent.
+    /// Returns whether any action was approved.
     pub fn approve_held(&mut self, rng: &mut SimRng, percent: u64) -> Result<bool, Violation> {
         let stacks: Vec<StackId> = self.reference().stacks.keys().copied().collect();
         let mut has_approved = false;
@@ -123,8 +127,8 @@ impl Sim {
         self.propose(CommandKind::Observe { items }).map(drop)
     }
 
-    /// Removes the consent settings that the cluster's feature level does not support yet. A real
-    /// member does the same before proposing a command.
+    /// Strips the consent fields, such as approvals, from the command `kind` if the cluster's
+    /// feature level is too old for them. A real member does the same before proposing a command.
     pub fn downgrade(&self, kind: CommandKind) -> CommandKind {
         let level = self.machine.state().feature_level();
         match self.config.consent && level < Feature::ConsentRequired.since() {

@@ -9,12 +9,12 @@ use crate::rng::SimRng;
 use crate::sim::Sim;
 
 impl Sim {
-    /// Proposes a batch of updates for one engine: the valid update `first`, followed by updates to
-    /// a chain of its dependents. Returns `false` if nothing was proposed.
+    /// Assigns a chain of updates to an engine as a single batch. The batch starts with the valid
+    /// update `first` and continues with dependents. Returns `false` if nothing was proposed.
     ///
-    /// If the state machine suggested the chain, it must accept the whole batch. If the chain was
-    /// chosen at random, the state machine may accept only a prefix, which the invariant checks
-    /// then verify.
+    /// Half of the time, the state machine suggests the dependents, and must then accept the whole
+    /// batch. Otherwise they are chosen at random, and the state machine may accept just a prefix.
+    /// The invariant checks verify that prefix.
     pub(super) fn assign_chain(
         &mut self,
         first: &AssignItem,
@@ -92,9 +92,11 @@ impl Sim {
         self.register(at)
     }
 
-    /// Updates the coverage counters if the command `kind` ends the assignment of a follower
-    /// update. Here, a follower is an update that is queued behind another update in the same
-    /// batch, not a Raft follower.
+    /// Counts, for the coverage statistics, how the command `kind` ends the assignment of a batched
+    /// update. For example, the assigned engine may expire.
+    ///
+    /// Only followers count: updates that are queued behind another update in the same batch. The
+    /// term is unrelated to Raft.
     pub(super) fn record_follower_coverage(&mut self, kind: &CommandKind) {
         let machine = self.machine.state();
         let is_follower =

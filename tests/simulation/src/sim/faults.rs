@@ -56,8 +56,9 @@ impl Sim {
         }
     }
 
-    /// Simulates the permanent loss of a host: its engines crash and expire, and an operator
-    /// forgets the host. Half of the time, a replacement registers immediately.
+    /// Simulates the permanent loss of a host. Its engines crash, their leases expire, and an
+    /// operator tells the cluster to forget the host. Half of the time, a replacement engine
+    /// registers immediately.
     fn lose_host_permanently(&mut self, host: &str, rng: &mut SimRng) -> Result<(), Violation> {
         let on_host: Vec<usize> = (0..self.engines.len())
             .filter(|at| self.engines[*at].host == host)
@@ -144,8 +145,9 @@ impl Sim {
         Ok(())
     }
 
-    /// Returns the current instances of resources that have become settled or unsettled, and have
-    /// not yet notified all their dependents of that change.
+    /// Returns the current instance of each resource whose dependents are still being notified.
+    /// When a resource becomes settled or unsettled, the state machine may need several log entries
+    /// to notify all dependents.
     fn partly_propagated(&self) -> Vec<InstanceId> {
         let model = self.reference();
         let telling = model.stacks.values().flat_map(|row| &row.settling);

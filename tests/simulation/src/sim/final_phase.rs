@@ -1,9 +1,9 @@
-//! The final phase of a history, which turns off fault injection and runs the cluster until it is
-//! quiescent.
+//! The final phase of a simulation run. Turns off fault injection and runs the cluster until no
+//! work remains.
 //!
-//! The cluster must become quiescent within a bounded number of rounds, the simulated world must
-//! match the declarations, and a further round must write no rows. The final check inspects the
-//! world's objects instead of trusting the state machine's records.
+//! Three conditions must hold. The work ends within a limited number of rounds. The simulated
+//! objects match the users' declarations. An extra round writes no rows. The objects are inspected
+//! directly, because the state machine's records of them could be wrong.
 
 mod world_comparison;
 
@@ -30,8 +30,8 @@ const MAX_ROUNDS: usize = 400;
 /// Maximum number of times that failed stacks are resubmitted before the remaining failures are
 /// considered permanent.
 const MAX_RESUBMISSIONS: usize = 4;
-/// Maximum number of times to wait for an automatic retry, in histories where operators do not
-/// reset failures.
+/// Maximum number of times that the simulation advances the clock to trigger automatic retries.
+/// Applies to runs in which the simulated operator does not retry failed resources.
 const MAX_RETRY_WAITS: usize = 12;
 /// A delay longer than the longest backoff of a failed resource.
 const NEXT_ATTEMPT_MS: u64 = 10 * 60 * 1000;
@@ -45,8 +45,8 @@ impl Sim {
         let mut rng = SimRng::new(seed ^ 0xf1a1);
         let mut rounds = 0;
         if rng.percent(50) {
-            // In half of the runs, let the cluster finish all its work first. The delayed provider
-            // calls below then take effect after every result has been applied.
+            // In half of the runs, let the cluster finish all its work before the delayed provider
+            // calls run below. This tests calls that take effect when the cluster is already idle.
             self.run_until_quiescent(&mut rng, &mut rounds)?;
         }
         self.faults.overrun = overrun;
@@ -130,8 +130,9 @@ impl Sim {
         Ok(progressed)
     }
 
-    /// Returns whether the engine at index `at` must register, because the cluster has no live
-    /// lease for it or has a different registration on record.
+    /// Returns whether the engine at index `at` must register with the cluster. This is the case if
+    /// the engine has no live lease, or if the lease belongs to another incarnation of the engine
+    /// process.
     fn needs_registration(&self, at: usize) -> bool {
         let model = self.reference();
         let engine = &self.engines[at];
@@ -193,11 +194,11 @@ impl Sim {
         waits || running
     }
 
-    /// Performs the operator actions needed for progress: cancels failed imports, sends signals,
-    /// clears hooks, resolves held instances and resumes stacks. Failures are reset unless
-    /// `rely_on_retries` is set.
+    /// Acts as an operator to unblock every stack. Returns whether any action was taken.
     ///
-    /// Returns whether any action was taken.
+    /// Cancels failed imports, sends signals, clears hooks, resolves instances whose state is
+    /// unknown, and resumes paused stacks. Also resubmits failed stacks. With `rely_on_retries`,
+    /// failures are left to the automatic retries where possible.
     fn unblock_stacks(
         &mut self,
         attempts: &mut usize,
@@ -250,9 +251,9 @@ impl Sim {
             return Ok(done);
         }
         *attempts += 1;
-        // Advance the clock to the next automatic retry even if a stack was resubmitted. Otherwise,
-        // a stack that fails and is resubmitted every time would keep the retries of other stacks
-        // from becoming due.
+        // Call `wait_for_retries`, which advances the clock, even if a stack was resubmitted. A
+        // stack may fail and be resubmitted in every round. If that stopped the clock from
+        // advancing, the automatic retries of other stacks would never become due.
         let resubmitted = self.resubmit_failed_stacks(rely_on_retries)?;
         Ok((rely_on_retries && self.wait_for_retries()) || resubmitted)
     }
@@ -272,8 +273,8 @@ impl Sim {
         waits
     }
 
-    /// Resubmits stopped and failed stacks unchanged, which resets their failures. With
-    /// `rely_on_retries`, resubmits only the stacks that cannot recover automatically.
+    /// Resubmits stopped and failed stacks unchanged, so that their failed actions are tried again.
+    /// If `rely_on_retries` is set, skips the stacks that Anneal's automatic retries can recover.
     fn resubmit_failed_stacks(&mut self, rely_on_retries: bool) -> Result<bool, Violation> {
         let model = self.reference();
         let needs_resubmit = |id: StackId| match rely_on_retries {
@@ -454,9 +455,11 @@ impl Sim {
         self.compare_with_world(&model, &exempt)
     }
 
-    /// Returns the resources that need not converge by the end of the run. A resource is exempt if
-    /// it is protected, its stack is stopped, its object name is taken, or its dependencies are on
-    /// different hosts. Resources that wait for an exempt resource are exempt too.
+    /// Returns the resources that have a valid reason not to converge by the end of the run.
+    ///
+    /// The valid reasons are: the resource is protected, its stack is stopped, another object has
+    /// its name, or its dependencies are on different hosts. A resource that waits for such a
+    /// resource is included too.
     fn exempt_resources(&self, model: &ReferenceModel) -> BTreeSet<ResourceId> {
         let mut exempt: BTreeSet<ResourceId> = BTreeSet::new();
         for (id, row) in &model.resources {
@@ -482,11 +485,12 @@ impl Sim {
         }
     }
 
-    /// Returns whether resource `id` is blocked by a resource in `exempt`, which need not converge.
+    /// Returns whether resource `id` is blocked by a resource in `exempt`, the set of resources
+    /// that have a valid reason not to converge.
     ///
-    /// Four cases count. The resource depends on an exempt resource. An exempt resource holds a
-    /// name that the resource needs. An exempt resource still depends on an instance of the
-    /// resource. Or a plan orders the resource's deletion after an action on an exempt resource.
+    /// A create or update is blocked if `id` depends on an exempt resource, or needs a name that an
+    /// exempt resource holds. A deletion is blocked if an exempt resource still depends on the
+    /// instance, or if a plan orders an action on an exempt resource first.
     fn is_blocked_by(
         &self,
         model: &ReferenceModel,
@@ -509,8 +513,9 @@ impl Sim {
                 })
             });
         let name = match model.apply_obstacle(id) {
-            // The resource needs a name that the replaced instance `holder` still has. Drift checks
-            // skip replaced instances, so the name stays reserved even if the object is gone.
+            // `holder` is an old, replaced instance that still has the name that this resource
+            // needs. `holder` blocks the resource even if its object is gone. Drift checks skip
+            // replaced instances, so the cluster does not notice.
             Some(Obstacle::NameHeld(holder)) => exempt.contains(&model.instances[&holder].resource),
             _ => false,
         };

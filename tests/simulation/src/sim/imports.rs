@@ -103,9 +103,11 @@ impl Sim {
     }
 }
 
-/// Returns whether the resource is a candidate for an import: it has no object, or its state is
-/// unknown but can be probed. An unknown instance that cannot be probed is excluded, because the
-/// state machine could not verify the operator's claim about it.
+/// Returns whether the simulation may import an object into the resource.
+///
+/// The resource must have no object, or be in an unknown state that a provider read (probe) can
+/// resolve. Without a probe, the state machine could not verify the operator's claim about the
+/// object.
 fn may_lack_object(model: &ReferenceModel<'_>, id: ResourceId) -> bool {
     let in_doubt = model.current.get(&id).is_some_and(|current| {
         model.instances[current].observed == ObservedState::Unknown

@@ -19,7 +19,9 @@ use crate::reference::ReferenceModel;
 use crate::rng::SimRng;
 use crate::sim::Sim;
 
-/// Returns whether an engine is live, offers the candidate's type and runs on the required host.
+/// Returns whether `engine` can run the action `candidate`. The engine must have a live lease and
+/// support the resource type. If the action requires a specific host, the engine must be on that
+/// host.
 fn can_run(model: &ReferenceModel, engine: &EngineRow, candidate: &Candidate) -> bool {
     engine.lease == LeaseState::Live
         && !model.forgetting.contains(&engine.host)

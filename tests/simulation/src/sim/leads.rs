@@ -1,8 +1,8 @@
-//! Support for running a history with an external dispatcher, such as the production dispatcher,
-//! instead of the simulation's random leader.
+//! Lets a real dispatcher, such as the production one, assign work to engines during a simulation.
+//! By default, the simulation assigns work at random.
 //!
-//! The dispatcher's proposals are committed later and in order, interleaved with other entries. A
-//! leader change may lose pending proposals.
+//! The dispatcher's proposals are committed in order, but after a delay and interleaved with other
+//! log entries. A leader change may lose uncommitted proposals.
 
 use std::collections::VecDeque;
 
@@ -24,8 +24,8 @@ pub struct DispatcherState {
 
 /// Maximum number of uncommitted batches.
 const MAX_PENDING_BATCHES: usize = 3;
-/// Minimum amount by which each wait advances the clock. The final phase has a limited number of
-/// rounds, so each wait must make significant progress.
+/// Minimum clock advance when the simulation waits for the dispatcher's next timer. The cluster
+/// must converge within a limited number of rounds, and very short waits would use up those rounds.
 const MIN_WAIT_MS: u64 = 200;
 /// Maximum number of assignment batches that the dispatcher may propose in a row while nothing else
 /// happens. Correct runs stay far below this limit.
@@ -79,9 +79,12 @@ impl Sim {
             .expect("the history should have an external dispatcher")
     }
 
-    /// Asks the dispatcher for a batch of assignments, and checks with a dry run that the state
-    /// machine would accept them now. Each assignment is checked separately, except that the
-    /// assignments of a chunk are checked together. Returns `false` if the batch is empty.
+    /// Asks the dispatcher for its next batch of assignments. Returns `false` if the batch is
+    /// empty.
+    ///
+    /// Also checks with a dry run that the state machine would accept each assignment now.
+    /// Assignments that form a chunk (an ordered sequence for a single engine) are checked
+    /// together.
     fn decide(&mut self) -> Result<bool, Violation> {
         let now_ms = self.now_ms;
         let leader = self
@@ -111,7 +114,8 @@ impl Sim {
         Ok(true)
     }
 
-    /// Returns the results that `items` would get, by applying them to a copy of the state machine.
+    /// Returns whether the state machine would accept or reject each assignment in `items`. Works
+    /// on a copy, so the real state is unchanged.
     fn dry_run(&self, items: Vec<AssignItem>) -> Vec<Result<Assigned, AssignRejection>> {
         let command = self.command(CommandKind::Assign { items });
         let mut machine = self.machine.state().clone();
@@ -163,7 +167,8 @@ impl Sim {
     }
 }
 
-/// Groups assignments by chunk. An assignment that belongs to no chunk forms a group of its own.
+/// Groups assignments by chunk, which is a batch that a single engine runs in dependency order. An
+/// assignment outside any chunk forms its own group.
 fn units(items: &[AssignItem]) -> Vec<Vec<AssignItem>> {
     let mut units: Vec<Vec<AssignItem>> = Vec::new();
     for item in items {

@@ -84,9 +84,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Checks that each stack's last stack-level operation (`last_action`) has a result once the
-    /// cluster is idle. Drift checks and paused stacks are skipped, because they wait for external
-    /// input.
+    /// Checks that no stack's most recent operation (`last_action`) is still in progress once the
+    /// cluster is idle. Skips drift checks and paused stacks, because they wait for external input.
     pub fn check_actions(&self) -> Result<(), Violation> {
         let model = self.reference();
         for (id, row) in model.stacks.iter().filter(|(_, row)| row.owns_name) {

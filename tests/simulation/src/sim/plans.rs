@@ -16,7 +16,8 @@ use crate::users::ExpectedDeclaration;
 /// Number of steps in each phase of a plan.
 const STEPS_PER_PHASE: u64 = 3;
 
-/// Returns random actions on the instances of a stack.
+/// Generates a random plan for the stack, by choosing instances to destroy, update, skip, restore
+/// or replace.
 pub(super) fn random_actions(
     model: &ReferenceModel,
     stack: StackId,
@@ -72,7 +73,8 @@ fn random_steps(
 }
 
 impl Sim {
-    /// Updates the coverage counters for the plan rules that apply in the current state.
+    /// Counts the plan-related situations in the current state, such as a delete that waits for an
+    /// earlier step. The counts show which situations the run has exercised.
     pub(super) fn record_plan_coverage(&mut self) {
         if !self.config.dictated_actions {
             return;
@@ -107,14 +109,15 @@ impl Sim {
         }
     }
 
-    /// Returns whether this run may submit plans that specify which actions to take. Both the
-    /// simulation's configuration and the cluster's feature level must allow such plans.
+    /// Returns whether this run may submit plans that list the exact actions to run, as Terraform
+    /// plans do. Requires `config.dictated_actions` and a feature level that supports such plans.
     pub(super) fn dictates_actions(&self) -> bool {
         self.config.dictated_actions && self.reference().level >= Feature::Configurations.since()
     }
 
-    /// Finds a stack whose last plan skipped some instances, and applies an empty plan so that they
-    /// are no longer skipped. Returns whether such a stack exists.
+    /// Lets instances converge that an earlier plan told Anneal to skip. Finds a stack with such
+    /// instances and applies an empty plan, which clears the skip list. Returns `false` if no stack
+    /// has skipped instances.
     pub(super) fn plan_skipped_instances(&mut self) -> Result<bool, Violation> {
         let model = self.reference();
         let stack = model.stacks.values().find(|row| {

@@ -26,9 +26,9 @@ impl ResourceLimitCheck {
     fn check(&self, sent: &SentRequest) -> Result<(), Violation> {
         let outcome = &sent.outcome;
         let exceeds_limit = self.after > self.before && self.after > self.limit;
-        // A large change is sent in parts, followed by a commit. If a part is rejected, the error
-        // counts only the resources received so far. If the commit is rejected, the error has the
-        // final count.
+        // Determine which resource count a `TooManyResources` error should report. A large change
+        // is sent in parts, followed by a commit. A rejected part reports only the resources
+        // received so far. A rejected commit reports the final count.
         let is_part = matches!(sent.kind, CommandKind::StagePart(_));
         let counted = |count| match is_part {
             true => count > self.limit && count <= self.after,
@@ -224,8 +224,9 @@ impl Sim {
         Ok(())
     }
 
-    /// Resends an earlier request and checks that it returns the original outcome and changes no
-    /// rows. Requests whose outcome was not final are skipped.
+    /// Checks that requests are idempotent. Resends a random earlier request, which must return its
+    /// original outcome and change no rows. Skips requests whose outcome may differ on a retry,
+    /// such as `StageIncomplete`.
     pub fn resend(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         let Some(sent) = rng.pick(&self.users.sent).cloned() else {
             return Ok(());
@@ -239,8 +240,9 @@ impl Sim {
                         | Rejection::RequestTooOld { .. }
                 )
         );
-        // Do not resend a part of a multi-entry change. The state machine stores an outcome only
-        // for the final commit, so it has no outcome to repeat for a part.
+        // Skip `StagePart` commands, which carry the parts of a large change. The state machine
+        // remembers only the outcome of the final commit, so resending a part cannot return a
+        // stored outcome.
         let is_persisted = !matches!(sent.kind, CommandKind::StagePart(_));
         let fresh = self.wall_ms() < sent.wall_ms + 30_000;
         if !is_final || !is_persisted || !fresh {
@@ -330,8 +332,8 @@ impl Sim {
             .objects_of(origin)
             .map(|(_, o)| anneal_statemachine::id::Text::from(o.physical.as_str()))
             .find(|physical| !tracked_elsewhere(physical));
-        // The operator deletes duplicate objects by hand, but keeps any that are tracked by an
-        // instance or named in a pending report.
+        // Simulate the operator deleting this instance's duplicate objects by hand. Keep any object
+        // that the cluster already tracks, or will learn about from an undelivered report.
         let known: BTreeSet<String> = model
             .instances
             .values()

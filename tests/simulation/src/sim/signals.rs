@@ -1,4 +1,5 @@
-//! Simulates external signals and operators who clear hooks.
+//! Simulates the events that waiting resources need in order to continue: an external system sends
+//! a signal, or an operator clears a hook (a breakpoint).
 //!
 //! This module must not depend on how the state machine handles signals or hooks.
 

@@ -1,7 +1,7 @@
-//! The random steps of a history, which run while fault injection is on.
+//! The random steps that a simulation run executes while fault injection is on.
 //!
-//! Each step has its own seed, so any step can be removed without invalidating the others.
-//! Shrinking relies on this.
+//! Each step has its own seed, so removing a step does not invalidate the others. A failing run can
+//! therefore be shrunk to a minimal example by removing steps.
 
 use anneal_statemachine::command::{CommandKind, RegisterEngine, Settings};
 use anneal_statemachine::id::{EngineRef, InstanceId, StackId};
@@ -21,7 +21,8 @@ pub enum StepKind {
     Request,
     /// A user resends an earlier request.
     Resend,
-    /// An operator resolves, retries, imports or signals a resource.
+    /// An operator intervenes on a resource: resolves its unknown state, retries a failed action,
+    /// imports an object, or sends a signal.
     Intervene,
     /// The leader assigns work.
     Dispatch,
@@ -43,22 +44,23 @@ pub enum StepKind {
     Observe,
     /// A provider call takes effect after its engine has stopped waiting for the response.
     LateCall,
-    /// A previous leader's proposal is committed.
+    /// A delayed proposal from a previous leader is committed after the leadership has changed.
     Delayed,
-    /// The twin state machine is rebuilt from the persisted rows, as after a restart. The twin must
-    /// keep producing the same results as the primary state machine.
+    /// Simulates a restart by rebuilding a second copy of the state machine (the twin) from the
+    /// persisted rows. The copy must keep producing the same results as the original.
     Reload,
-    /// Old requests or revisions expire, a member id is allocated, or access control changes.
+    /// A maintenance step: expires old requests or revisions, allocates a member id, or changes the
+    /// access control settings.
     Housekeeping,
     /// The cluster works for several rounds without other events, so that stacks converge.
     Converge,
     /// A drift check reports drift that does not exist.
     FalseDrift,
-    /// An operator approves some held actions.
+    /// An operator approves some of the actions that are waiting for approval.
     Approve,
 }
 
-/// A step of a history.
+/// A single step of a simulation run.
 #[derive(Clone, Copy, Debug)]
 pub struct Step {
     pub kind: StepKind,
@@ -237,8 +239,8 @@ impl Sim {
         Ok(())
     }
 
-    /// Checks that a delayed `ExpireEngine` for the registration `earlier` is rejected once the
-    /// engine has registered again.
+    /// Checks that a stale `ExpireEngine` command cannot expire an engine that has since registered
+    /// again. `earlier` is the engine's previous registration.
     fn check_late_expiry(&self, earlier: EngineRef) -> Result<(), Violation> {
         let expiry = self.command(CommandKind::ExpireEngine(earlier));
         let mut machine = self.machine.state().clone();
@@ -281,8 +283,8 @@ impl Sim {
         Ok(fired)
     }
 
-    /// Proposes an automatic rollback for a stack that is not waiting for a rollback, and checks
-    /// that the state machine rejects the proposal.
+    /// Checks that the state machine rejects an automatic rollback that is not due. Picks a random
+    /// stack, and proposes the rollback unless that stack needs one.
     pub fn propose_undue_rollback(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         let Some(stack) = self.random_stack(rng) else {
             return Ok(());

@@ -94,8 +94,9 @@ impl World {
             tag: call.instance,
             content: content.clone(),
             created_at_ms: now_ms,
-            // If the create took effect after its deadline, the cluster may already have deleted
-            // the object's dependencies. That is not a violation, so record no dependencies.
+            // Record no dependencies for an object that was created after the call's deadline. The
+            // cluster may already have deleted those dependencies, and the ordering checks must not
+            // report that as a violation.
             dependencies: match self.overrun.contains(&call.instance) {
                 true => BTreeSet::new(),
                 false => call.dependencies.clone(),

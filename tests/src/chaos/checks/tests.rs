@@ -183,8 +183,8 @@ fn write_rejected_as_unavailable_must_not_take_effect() {
     assert_eq!(failed_checks(&evidence), ["not linearizable"]);
 }
 
-/// Returns valid evidence that ends with a re-bootstrap from the first `index` log entries. The
-/// recovered stack has the given `revision` and `value`.
+/// Returns test evidence for a run that ends in a disaster recovery. The new cluster recovers the
+/// first `index` log entries, and then reports the stack with the given `revision` and `value`.
 fn recovered_at(index: u64, revision: u64, value: u64) -> Evidence {
     let found = [
         ClientAction::Shown(seen(revision)),

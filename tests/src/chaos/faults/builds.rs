@@ -32,8 +32,8 @@ pub(super) fn kinds() -> Vec<FaultKind> {
                 run.replace_build(&released, current, hold).await
             })
         }),
-        // The reverse of an upgrade. The feature level cannot be raised while any member runs the
-        // released build.
+        // Downgrade a member from the current build to the previous release. The cluster's feature
+        // level cannot be raised while any member runs that release.
         FaultKind::new(DOWNGRADE, BUILDS, |run, hold| {
             Box::pin(async move {
                 let (released, current) = run.settings.builds()?;
@@ -44,7 +44,8 @@ pub(super) fn kinds() -> Vec<FaultKind> {
         }),
         // The operator raises the feature level once all members run the current build.
         FaultKind::new(RAISE_LEVEL, BUILDS, |run, _| Box::pin(run.raise_level())),
-        // Start the released build on a data directory that is already at the new feature level.
+        // Restart a member on the previous release after the cluster's feature level has been
+        // raised. The old binary must refuse to start.
         FaultKind::new(TOO_OLD, BUILDS, |run, hold| {
             Box::pin(run.start_too_old(hold))
         }),
@@ -52,8 +53,9 @@ pub(super) fn kinds() -> Vec<FaultKind> {
 }
 
 impl Run {
-    /// Switches a random member from build `from` to build `to`, keeping its data directory. The
-    /// member is stopped or killed while a large change is being staged.
+    /// Restarts a random member that runs build `from` on build `to`, keeping its data directory. A
+    /// large change is submitted first, so that the member is stopped or killed while that change
+    /// is in progress.
     async fn replace_build(
         &mut self,
         from: &Build,

@@ -11,7 +11,8 @@ use crate::cloud::now_us;
 /// A template without resources, so that the stack needs no engine.
 const EMPTY: &str = "heat_template_version: 2021-04-16\nresources: {}\n";
 
-/// Range of the wall clock skew, in milliseconds. Shorter than the retention period of request ids.
+/// Minimum and maximum amount by which to shift a member's wall clock, in milliseconds. The maximum
+/// is less than the time for which the cluster remembers request ids.
 const SKEW_MS: (u64, u64) = (60 * 60 * 1000, 12 * 60 * 60 * 1000);
 
 /// Tolerance when measuring the skew, in milliseconds, to allow for slow requests.
@@ -52,8 +53,10 @@ impl Run {
         ))
     }
 
-    /// Transfers leadership to `chosen` until a new stack gets a timestamp from the skewed clock.
-    /// Returns that timestamp, in milliseconds since the Unix epoch.
+    /// Verifies that the wall clock of member `chosen` is off by `skew_ms`. Makes that member the
+    /// leader, creates a stack, and checks the stack's creation time. Retries on a mismatch.
+    ///
+    /// Returns the creation time, in milliseconds since the Unix epoch.
     async fn await_skewed_timestamp(&self, chosen: usize, skew_ms: i64) -> Result<u64, Failure> {
         for _ in 0..ATTEMPTS {
             self.make_leader(chosen).await?;

@@ -24,8 +24,9 @@ const WRITE_TIMEOUT: Duration = Duration::from_secs(60);
 
 pub(super) fn kinds() -> Vec<FaultKind> {
     vec![
-        // The member must refuse to start, because acknowledged entries are missing. The harness
-        // then removes the member and joins a new member in its place.
+        // Restart a member from an outdated copy of its data directory. The member must refuse to
+        // start, because the copy lacks log entries that the member had acknowledged. The harness
+        // then replaces the member.
         FaultKind::new(
             "restored_copy",
             &[Requirement::CurrentLevel],

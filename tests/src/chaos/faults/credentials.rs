@@ -20,8 +20,8 @@ pub(super) fn kinds() -> Vec<FaultKind> {
             let expected_log = "reloaded the certificates";
             Box::pin(run.renew(Credentials::renew_certificate, expected_log))
         }),
-        // Data encrypted with the previous key stays readable. A member re-encrypts that data on
-        // its next start.
+        // Rotate the encryption key. Data encrypted with the previous key stays readable, and each
+        // member re-encrypts that data on its next start.
         FaultKind::new(
             "new_encryption_key",
             &[Requirement::CurrentLevel],

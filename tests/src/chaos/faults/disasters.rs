@@ -121,8 +121,8 @@ impl Run {
     /// Such calls outlive their engines, and would otherwise be attributed to the next cluster.
     async fn await_provider_calls(&self) -> u64 {
         let began = Instant::now();
-        // `is_busy` detects a provider call by its record file, which does not exist while the call
-        // is still in transit. So require several idle polls in a row.
+        // Require several idle polls in a row. `is_busy` looks for the file in which a provider
+        // call is recorded, so a single poll can miss a call that was sent but has no file yet.
         let mut quiet = 0;
         while quiet < IDLE_POLLS && began.elapsed() < HANG_GUARD {
             sleep(POLL_INTERVAL).await;

@@ -20,8 +20,9 @@ const SLOW_MS: (u64, u64) = (50, 501);
 /// Total time for which the disk is slow, in milliseconds.
 const SLOW_FOR_MS: u64 = 10_000;
 
-/// Range for the number of flushes that succeed normally before the fault starts. If the fault
-/// targets the leader, this gives the member time to be elected.
+/// Minimum and maximum number of disk flushes to let through before the fault starts. The member
+/// restarts to enable the fault. If the fault targets the leader, the member needs this delay to
+/// get elected.
 const FLUSHES_BEFORE: (u64, u64) = (120, 200);
 
 /// Maximum number of attempts to trigger the fault while the member has the required role (leader
@@ -111,11 +112,11 @@ impl Run {
         self.cluster.members[chosen].log().matches(&pattern).count()
     }
 
-    /// Restarts a member with a failpoint that lets some flushes through and then delays `times`
-    /// flushes by `ms` milliseconds each. Waits for the first delay and returns the member's
-    /// position.
+    /// Makes a member's disk slow, and returns the member's index once the first flush is delayed.
+    /// At that moment, the member is the leader if `leads` is set, and a follower otherwise.
     ///
-    /// At that point, the member is the leader if `leads` is set, and a follower otherwise.
+    /// The member is restarted with a failpoint. The failpoint lets some flushes through, then
+    /// delays the next `times` flushes by `ms` milliseconds each.
     async fn arm_flush_delay(
         &mut self,
         leads: bool,
@@ -189,8 +190,8 @@ impl Run {
         false
     }
 
-    /// Submits a change through the other members, and returns the milliseconds from `began` until
-    /// its acknowledgement.
+    /// Submits a change through any member except `chosen`. Returns the milliseconds from `began`
+    /// until the cluster acknowledges the change.
     async fn measure_commit_without(
         &mut self,
         chosen: usize,
@@ -308,7 +309,7 @@ impl Run {
                 let reason = format!("member {chosen} is still running on a full disk; log: {log}");
                 return Err(Failure::Product(reason));
             }
-            // Also fill any space that the member frees.
+            // Fill the disk again, in case the member has freed some space.
             self.disk()?.fill()?;
             sleep(POLL_INTERVAL / 10).await;
         }

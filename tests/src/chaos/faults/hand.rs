@@ -38,8 +38,9 @@ impl Run {
     /// Removes or changes random objects, and returns how many.
     async fn tamper(&mut self) -> Result<u32, Failure> {
         let mut inventory = self.cloud.inventory().await?;
-        // Skip the stacks that `lies.rs` creates. They test that an action keeps waiting for
-        // approval, and removing one of their objects would end that wait.
+        // Do not touch the stacks that `lies.rs` creates to test false provider reports. Each of
+        // those stacks must keep waiting for an approval, and deleting an object could end that
+        // wait.
         inventory.retain(|object| !object.body.stack.starts_with(WITNESS_PREFIX));
         let mut done = 0;
         for _ in 0..MAX_OBJECTS {

@@ -1,9 +1,9 @@
-//! Faults in which a provider reports false state, to test that Anneal waits for approval before it
-//! destroys an object.
+//! Faults that make a provider report false state, such as a missing object. They test that Anneal
+//! waits for approval before it destroys an object.
 //!
 //! Each fault creates its own stack, called a *witness stack*. No client changes that stack, so any
-//! deletion in it before an approval is a violation. The provider keeps lying during later faults,
-//! and Anneal must keep holding the action until the harness deletes the stack.
+//! unapproved deletion in it is a violation. The false reports continue during later faults. Anneal
+//! must keep waiting for approval until the harness deletes the stack.
 
 use std::{collections::BTreeSet, fs, path::PathBuf, time::Instant};
 
@@ -27,13 +27,15 @@ use crate::cloud::{CallEffect, JournalEvent};
 /// Name prefix of the stacks that this module's faults create. See `Witness`.
 pub(super) const WITNESS_PREFIX: &str = "witness-";
 
-/// Names of the resources whose objects are all reported missing at once. Their number exceeds the
-/// threshold at which Anneal waits for approval instead of recreating missing objects.
+/// The resources of the stack in which every object is falsely reported as missing. If enough
+/// objects vanish at once, Anneal asks for approval before recreating them. This list is long
+/// enough to exceed that threshold.
 const VANISHING: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Lie {
-    /// The cloud reports `base` as missing. Recreating `base` requires replacing its dependent.
+    /// The cloud falsely reports the object of the resource `base` as missing. Recreating that
+    /// object would force a replacement of the resource that depends on `base`.
     NotFound,
     /// The cloud reports every object of the stack as missing.
     MassNotFound,
@@ -42,15 +44,15 @@ enum Lie {
     AlwaysReplace,
 }
 
-/// A dedicated stack for whose objects a provider reports false state. Anneal must not destroy any
-/// of these objects without approval.
+/// A stack created to test false provider reports, such as a report that an existing object is
+/// missing. Anneal must not destroy any object of this stack without approval.
 #[derive(Debug)]
 pub(in crate::chaos) struct Witness {
     name: StackName,
     lie: Lie,
     /// Ids of the objects that the cloud reports as missing.
     hidden: BTreeSet<String>,
-    /// The Terraform provider lies for as long as this file exists.
+    /// A flag file. While the file exists, the Terraform provider reports false state.
     switch: PathBuf,
 }
 
@@ -90,8 +92,8 @@ impl Lie {
         }
     }
 
-    /// Returns the action that must end up waiting for approval because of this false report, as
-    /// named by the `ListHeld` RPC.
+    /// Returns the action for which Anneal must request approval after this false report. The name
+    /// is the same as in the response of the `ListHeld` RPC.
     fn held_action(self) -> &'static str {
         match self {
             Self::NotFound | Self::AlwaysReplace => "replace",
@@ -143,8 +145,8 @@ impl Run {
         synced.await.map(drop).map_err(describe)
     }
 
-    /// Runs drift checks until the action that the false report provokes is waiting for approval.
-    /// Returns the number of such actions.
+    /// Runs drift checks until Anneal reacts to the provider's false report by asking for approval
+    /// of the expected action. Returns how many such actions are waiting.
     async fn await_hold(&self, witness: &mut Witness) -> Result<u64, Failure> {
         let (began, expected) = (Instant::now(), witness.lie.held_action());
         loop {
@@ -174,9 +176,9 @@ impl Run {
         for object in self.cloud.inventory().await? {
             let is_denied = match witness.lie {
                 Lie::NotFound => object.body.name == "base" && witness.hidden.is_empty(),
-                // Anneal asks for approval only once enough objects have vanished. Slow drift
-                // checks may let it recreate the first few before that threshold is reached, so
-                // hide the recreated objects too.
+                // Hide every object, including recreated objects. Anneal asks for approval only
+                // when enough objects are missing. If drift checks are slow, Anneal may recreate
+                // the first few before it notices the rest.
                 Lie::MassNotFound => true,
                 Lie::AlwaysReplace => false,
             };
@@ -210,8 +212,10 @@ impl Run {
         Ok(())
     }
 
-    /// Verifies that each witness stack still has an action waiting for approval. Then stops the
-    /// provider's false reports, approves the remaining actions and deletes the stack.
+    /// Cleans up the stacks that were created to test false provider reports.
+    ///
+    /// First verifies that each stack still has an action waiting for approval. Then stops the
+    /// false reports, approves the remaining actions and deletes the stack.
     ///
     /// # Errors
     ///

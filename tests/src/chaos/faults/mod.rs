@@ -42,7 +42,8 @@ pub struct PlannedFault {
     /// How long to wait after the cluster has become healthy before injecting this fault, in
     /// milliseconds.
     pub after_ms: u64,
-    /// How long the fault lasts beyond the minimum that its kind requires, in milliseconds.
+    /// How long to keep the fault active, in milliseconds. Some kinds of fault add a fixed minimum,
+    /// such as the time for a lease to expire.
     pub hold_ms: u64,
 }
 
@@ -69,8 +70,10 @@ const HOLD_MS: (u64, u64) = (200, 4_000);
 /// into a run.
 const ESTIMATED_FAULT_MS: u64 = 10_000;
 
-/// Builds the fault schedule for `seed`. Every kind occurs at least once, and no kind repeats
-/// before all have occurred. Each disaster occurs exactly once, at the end.
+/// Builds the fault schedule for `seed`.
+///
+/// Ordinary faults come first. Every kind occurs at least once, and no kind repeats before all have
+/// occurred. Faults that destroy the cluster (disasters) come last, exactly once each.
 pub fn plan(seed: u64, duration: Duration, kinds: &[FaultKind]) -> Vec<PlannedFault> {
     let of_disasters = disasters::kinds();
     let is_disaster = |kind: &&FaultKind| of_disasters.contains(kind);

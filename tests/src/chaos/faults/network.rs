@@ -98,7 +98,8 @@ impl Run {
         evidence
     }
 
-    /// Verifies that the other members elected a new leader, if the isolated member was the leader.
+    /// Confirms that partitioning a member from the cluster had the expected effect. If the member
+    /// was the leader, waits until the other side of the partition has elected a new leader.
     async fn confirm_isolation(
         &self,
         member_info: &MemberInfo,
@@ -182,8 +183,8 @@ impl Run {
             return Err(format!("member {id} still responds to clients").into());
         }
         self.hold(self.settings.lease_expiry_wait() + hold).await;
-        // Find out who leads now. The client cannot reach `chosen`, but the other members can, so
-        // this request succeeds through them.
+        // Look up the leader before restoring the link. The lookup works even though the client
+        // cannot reach `chosen`, because the other members still can.
         let led_by = self.leader().await;
         self.network()?.heal_to_clients(chosen)?;
         let led_by = self.member_info(led_by?).await?.id;

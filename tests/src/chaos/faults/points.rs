@@ -18,7 +18,7 @@ use super::{
 /// The activity that makes a member reach a failpoint.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum Trigger {
-    /// Client load, regardless of the member's role.
+    /// Ordinary client traffic reaches the failpoint, whether or not the member is the leader.
     Load,
     /// The member handles client requests as the leader.
     Lead,
@@ -31,8 +31,9 @@ enum Trigger {
     Receive,
 }
 
-/// A failpoint and the activity that triggers it. `passes` is the range for how many times the
-/// member passes the failpoint before crashing.
+/// A point in the member's code at which to crash, and the activity that makes the member reach
+/// that point. `passes` gives the minimum and maximum number of hits that the member survives
+/// before the crash.
 #[derive(Clone, Copy, Debug)]
 struct Failpoint {
     name: &'static str,
@@ -98,7 +99,8 @@ const PURGE_DELAY: Duration = Duration::from_millis(1_500);
 /// up from the log.
 const ATTEMPTS: usize = 3;
 
-/// Interval between restarts of another member. Each restart makes that member register again.
+/// How often to restart another member while waiting for the leader to crash at a failpoint in
+/// engine registration. Each restart sends the leader a new registration.
 const REGISTER_INTERVAL: Duration = Duration::from_secs(8);
 
 pub(super) fn kinds() -> Vec<FaultKind> {
@@ -167,7 +169,8 @@ impl Run {
         }
     }
 
-    /// Runs `trigger` under load until the member reaches its enabled failpoint and crashes.
+    /// Waits until member `chosen` crashes at its enabled failpoint. Meanwhile, provokes the
+    /// activity that `trigger` describes, for example by making the member the leader.
     async fn drive_to_crash(&mut self, chosen: usize, trigger: Trigger) -> Result<(), Failure> {
         let began = Instant::now();
         let (mut registered, mut requested_at): (Option<Instant>, _) = (None, None);
@@ -267,8 +270,9 @@ impl Run {
                     && let Ok(status) = client.cluster_status(true).await
                     && status.last_log_index >= purged_index
                 {
-                    // The member caught up from log entries that had not been purged yet, so no
-                    // checkpoint was sent. Try again.
+                    // The member caught up without crashing. The leader still had the missing log
+                    // entries and sent no checkpoint, so the failpoint was not reached. Start
+                    // another attempt.
                     break;
                 }
                 sleep(POLL_INTERVAL).await;

@@ -1,4 +1,5 @@
-//! Planning runs programs on a member, so it needs the operator role.
+//! Tests access control for plans. Planning a Terraform configuration executes programs on a
+//! cluster member, so the caller needs the operator role.
 
 use anneal_test_configurations::Project;
 

@@ -40,9 +40,11 @@ locals {
 "#;
 
 const CREATES: [&str; 3] = ["create a", "create b", "create c"];
-/// The changes that the cloud should record if the result of creating `b` is lost, and Anneal then
-/// adopts the existing object. The cloud does not store all arguments of `b`, so the adopted object
-/// differs from the configuration and needs an update.
+/// The cloud's expected change log when Anneal loses the response to `create b` and then adopts the
+/// object.
+///
+/// `update b` appears because the cloud does not store all arguments of `b`. The adopted object
+/// therefore differs from the configuration.
 const ADOPTION: [&str; 4] = ["create a", "create b", "update b", "create c"];
 const DELETES: [&str; 3] = ["delete c", "delete b", "delete a"];
 
@@ -191,8 +193,9 @@ fn object_that_cannot_be_found_is_not_created_again() {
     let present = format!("--present={}", object["id"].as_str().unwrap());
     let anneal = cluster.anneal();
     anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.b", &present]);
-    // The lost engine may have been assigned the creates of `b` and `c` in one batch. The outcome
-    // of `c` is then unknown too, and the apply fails until `c` is resolved as absent.
+    // The engine on the lost host may have been assigned the creates of `b` and `c` together. In
+    // that case Anneal does not know whether `c` exists either, and the apply fails. Tell Anneal
+    // that `c` does not exist.
     if anneal.run(&["apply", "--yes"]).code != 0 {
         anneal.ok(&["resource", "resolve", ROOT, "rehearsal_thing.c", "--absent"]);
     }

@@ -119,8 +119,8 @@ fn directory_of_a_removed_host_starts_empty_after_a_review() {
     let unreviewed = cluster.anneal().run(&["apply", "--yes", "saved"]);
     assert!(unreviewed.err.contains("was lost"), "{unreviewed:#?}");
 
-    // Remove `b` by setting `count = 0`. The host that had the stack's working directory is gone,
-    // so the directory moves to another host, and the deletion of `b` must run on that host.
+    // Remove `b` by setting `count = 0`. The stack's working directory was on the lost host, so the
+    // stack gets an empty directory on another host. The deletion of `b` must run on that new host.
     let source = cluster.project.read("main.tf");
     let header = "resource \"terraform_data\" \"b\" {";
     let source = source.replace(header, &format!("{header}\n  count = 0"));
@@ -179,8 +179,9 @@ fn only_the_accepted_one_of_two_plans_changes_the_directory() {
     assert_eq!(log(&cluster), format!("one\n{accepted}"));
 }
 
-/// Asserts that the directory cleanup on host 0 keeps the generated file `log.txt`. First waits
-/// until the cleanup has run, which removes the marker `destroyed.json`.
+/// Waits for host 0 to run its background cleanup of working directories, then asserts that the
+/// generated file `log.txt` still exists. The cleanup has run once the marker file `destroyed.json`
+/// is gone.
 fn assert_kept_by_cleanup(directory: &std::path::Path) {
     let stack = directory.ancestors().find(|it| it.join("lock").exists());
     let marker = stack.expect("the directory exists").join("destroyed.json");
@@ -197,9 +198,9 @@ fn directory_of_an_abandoned_stack_is_kept() {
     let anneal = cluster.anneal();
     anneal.ok(&["stack", "abandon", ROOT, "--wait"]);
 
-    // The cleanup of working directories runs in the background. To be sure that it has run, create
-    // and delete a second stack and wait for that stack's directory to disappear. The abandoned
-    // stack's directory must still exist then.
+    // Check that the background cleanup spares the abandoned stack's working directory. To know
+    // when the cleanup has run, create and delete a second stack, and wait until that stack's
+    // directory is removed.
     cluster.make_leader(0);
     anneal.ok(&["apply", "--yes", "--stack", "other"]);
     let other = anneal.ok(&["output", "--stack", "other", "-raw", "cwd"]);

@@ -1,5 +1,5 @@
-//! Tests that `terraform_remote_state` reads its outputs from the Anneal stack that now takes the
-//! place of the referenced Terraform state.
+//! Tests `terraform_remote_state` when the configuration that it refers to is managed by Anneal.
+//! The outputs must then come from that configuration's stack instead of a Terraform state file.
 
 use anneal_test_configurations::Project;
 use serde_json::{Value, json};

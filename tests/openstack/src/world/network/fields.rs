@@ -77,8 +77,8 @@ const fn reserved(name: &'static str, field_type: FieldType, mutability: Mutabil
     }
 }
 
-/// The default for fields that must distinguish "omitted from the request" from an explicit null.
-/// The value is the empty JSON string.
+/// A sentinel default, the empty JSON string, which marks a field as omitted from the request. Used
+/// for fields where omission and an explicit `null` have different meanings.
 pub(super) const OMITTED: &str = "\"\"";
 
 /// Schema of a Neutron resource type.
@@ -446,9 +446,9 @@ impl NeutronKind {
 }
 
 impl Field {
-    /// Returns `true` if `value` is this field's default and the field is not hidden from regular
-    /// users. Any user may send such a value, even for a field that otherwise only administrators
-    /// may set.
+    /// Returns whether `value` is this field's default. Any user may send the default, even for a
+    /// field that only administrators may set. Always returns `false` for a field that is hidden
+    /// from regular users.
     fn is_default(&self, value: &Value) -> bool {
         let (CreateOnly(default) | Mutable(default)) = self.mutability else {
             return false;

@@ -70,8 +70,9 @@ pub(super) fn handle(world: &mut World, request: &ApiRequest, path: &[&str]) -> 
                 Some(wanted) if request.caller.admin => kind["is_public"] == wanted,
                 _ => access::is_visible(&request.caller, kind),
             };
-            // Ignore `marker` and return a single page, like a service without pagination support.
-            // Paginating clients must detect this.
+            // Ignore the pagination parameter `marker` and always return the full list, like a
+            // service without pagination support. A client that requests the next page must notice
+            // that it received the same page again.
             let found = types.all().rev().filter(is_match);
             ok_response(
                 "volume_types",

@@ -83,8 +83,9 @@ impl Sim {
                     || !self.world.is_unreported_duplicate(o)
             })
             .collect();
-        // Do not compare an object that an operator has marked as unhealthy. Anneal records no
-        // further drift for such an object, and replaces it only with the stack's next change.
+        // Skip the comparison with the declaration if an operator has marked the object as
+        // unhealthy. Such an object may legitimately differ. Anneal records no further drift for
+        // it, and does not replace it until the stack next changes.
         let is_marked = row.drift == Some(ReportedDrift::Marked);
         if is_marked || (row.drift.is_some() && drift == DriftPolicy::Report) {
             return Ok(());
@@ -120,8 +121,9 @@ impl Sim {
         for (id, row) in &model.instances {
             let exists =
                 row.traits.derived_id || self.world.objects_of(row.origin.0).next().is_some();
-            // Drift checks skip replaced instances that await deletion. If such an object was
-            // removed outside Anneal, the cluster still considers it present until the delete runs.
+            // Tolerate a missing object if the instance has been replaced and the object was
+            // removed outside Anneal. Drift checks skip replaced instances, so the cluster
+            // considers the object present until the delete runs.
             let removed = row.role != Role::Current && self.world.is_missing_allowed(row.origin.0);
             let explained = row.drift.is_some() || model.is_protected(row.resource) || removed;
             if matches!(row.observed, ObservedState::Present { .. })
