@@ -19,16 +19,18 @@ const MAX_INPUT_BYTES: usize = 1 << 10;
 /// Maximum size of a backtracking pattern, in bytes. Each part of such a pattern is compiled
 /// separately.
 const MAX_PATTERN_BYTES: usize = 1 << 10;
-/// Maximum compiled size, in bytes, of each non-backtracking part of a backtracking pattern. The
-/// backtracking parts are limited by `MAX_INSTRUCTIONS`.
+/// `fancy_regex` compiles each part of a pattern that needs no backtracking to a separate
+/// automaton. This is the maximum size of each automaton, in bytes. `MAX_INSTRUCTIONS` limits the
+/// remaining parts.
 const MAX_COMPILED_BYTES: usize = 1 << 20;
 const MAX_INSTRUCTIONS: usize = 20_000;
 /// Bytes of memory charged for a backtracking pattern, per byte of its source.
 const BACKTRACKING_BYTES: usize = 16 << 10;
 /// Cost of matching a backtracking pattern, in steps of the work budget per byte of input.
 const BACKTRACKING_STEPS: usize = 16;
-/// Size limit for a pattern whose repetitions are matched with a loop counter. The size is measured
-/// as if each repetition were expanded, so `a{3}` counts as `aaa`.
+/// A pattern that is too large to compile is retried with loop counters for its repetitions. This
+/// constant is the maximum pattern length for that retry, measured with repetitions written out:
+/// `a{3}` counts as `aaa`.
 const MAX_UNROLLED_BYTES: usize = 1 << 20;
 
 /// Compiles an unanchored pattern without look-around or back-references. Also returns the number
@@ -93,9 +95,9 @@ impl Pattern {
 
     fn new(pattern: &str) -> Result<Self, String> {
         Self::translated(&translate_python(pattern, Repetitions::Unrolled)).or_else(|error| {
-            // Retry with repetitions that are counted at match time. The first attempt exceeds the
-            // size limit for a pattern such as `\w{1,255}`, whose automaton holds 255 copies of a
-            // large Unicode class.
+            // The first attempt copies a character class once per repetition, so a pattern such as
+            // `\w{1,255}` exceeds the size limit. Retry with a translation that compiles the class
+            // once and matches it in a loop.
             let counted = translate_python(pattern, Repetitions::Counted);
             match cost::unrolled_length(pattern) <= MAX_UNROLLED_BYTES {
                 true => Self::translated(&counted).map_err(|_| error),

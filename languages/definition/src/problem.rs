@@ -97,11 +97,12 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// The collector stores up to this multiple of the number of problems that are shown. Problems are
-/// not found in source order, so the surplus lets the collector sort them and show the earliest.
+/// For each problem that can be shown to the user, the collector buffers this many. Problems are
+/// not found in source order, so the collector keeps extra problems, sorts them and shows the
+/// earliest.
 const BUFFERED_PER_LISTED: usize = 10;
-/// Spelling suggestions are computed for at most this many times the number of problems that can be
-/// shown. Finding a suggestion can take several milliseconds.
+/// Stop computing spelling suggestions once `listed * SUGGESTED_PER_LISTED` problems are buffered,
+/// where `listed` is the number shown to the user. Each suggestion can take several milliseconds.
 const SUGGESTED_PER_LISTED: usize = 2;
 /// Maximum number of candidates compared for a suggestion. The search is linear, and a stack can
 /// have 10^6 names.
@@ -125,11 +126,13 @@ pub struct Collector {
     errors: usize,
     warnings: usize,
     listed: usize,
-    /// The enclosing resources of the nested template being compiled.
+    /// The path to the nested template being compiled, such as `resources.web<page.yaml>`. Empty
+    /// for the root template.
     within: String,
     /// The error reported when the budget ran out. Any later problems are side effects of it.
     over_budget: Option<Problem>,
-    /// Whether `over_budget` names an include cycle.
+    /// Whether `blame_cycle` has already added a cycle of template includes to the message of
+    /// `over_budget`.
     names_cycle: bool,
 }
 
@@ -231,8 +234,8 @@ impl Collector {
         let errors = errors.map(|(source, problem)| WithdrawnError { source, problem });
         let errors: Vec<_> = errors.collect();
         if errors.is_empty() {
-            // The errors were counted but not stored, because the buffer was full. The caller
-            // cannot report them later, so they must still count as errors.
+            // Nothing could be withdrawn, because the buffer was full when these errors occurred.
+            // The caller cannot report them again later, so restore the error count.
             self.errors += count;
         }
         errors
@@ -444,7 +447,8 @@ impl Collector {
                 && next.message.starts_with(&first.message);
             next == first || is_downgraded
         });
-        // Listed first, so that the limit on listed problems never drops this error.
+        // Put the budget exhaustion error first, so that truncating the list never drops that
+        // error.
         list.splice(0..0, self.over_budget);
         if self.errors == 0 {
             list.truncate(self.listed);

@@ -56,7 +56,7 @@ problem_codes! {
     InvalidSection = "invalid_section",
     /// The template is valid, but may not do what its author intended.
     Warning = "warning",
-    /// A key, function or other word is unknown. Arguments: `name`.
+    /// The template uses a key, function or other name that is not recognized. Arguments: `name`.
     UnknownName = "unknown_name",
     /// A parameter is not declared. Arguments: `name`.
     UnknownParameter = "unknown_parameter",
@@ -94,9 +94,10 @@ problem_codes! {
     UpdatePolicyExceedsTimeout = "update_policy_exceeds_timeout",
     /// Compiling the template exceeds a limit on steps or memory, or was cancelled.
     BudgetExhausted = "budget_exhausted",
-    /// `on_failure` was set to `halt` to protect imported objects.
+    /// `on_failure` was set to `halt`, because a rollback would delete imported objects.
     RollbackDisabled = "rollback_disabled",
-    /// An exported object is not imported, because the template has no such resource.
+    /// An object in the exported data was skipped during the import, because the template declares
+    /// no matching resource.
     ImportSkipped = "import_skipped",
     /// The update may change more resources than the preview shows.
     PreviewIncomplete = "preview_incomplete",
@@ -104,7 +105,8 @@ problem_codes! {
     GuardRemoved = "guard_removed",
     /// Further problems are not listed. Arguments: `count`.
     ProblemsOmitted = "problems_omitted",
-    /// A template lacks a property or attribute of the type that it overrides. Arguments: `name`.
+    /// A nested template replaces a resource type, but lacks a property or attribute of that type.
+    /// Arguments: `name`.
     FacadeMismatch = "facade_mismatch",
 }
 
@@ -129,7 +131,7 @@ impl ProblemCode {
         }
     }
 
-    /// Starts a message with this code.
+    /// Creates a `ProblemMessage` with this code and `text`.
     pub fn message(self, text: impl Into<String>) -> ProblemMessage {
         ProblemMessage {
             code: Some(self),

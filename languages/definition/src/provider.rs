@@ -10,26 +10,33 @@ use crate::evaluation::EvaluateError;
 /// Prefix of the hidden parameters that store provider secrets.
 pub const PREFIX: &str = "$provider.";
 
-/// Key of the selected plugin in a provider's configuration.
+/// A key stored alongside a provider's secrets. Its value identifies the plugin that was selected
+/// to run the provider.
 pub const PLUGIN_KEY: &str = "$program";
 
-/// The value of [`PLUGIN_KEY`] for the types that need no plugin.
+/// The value of [`PLUGIN_KEY`] for the built-in provider, whose resource types (such as
+/// `terraform_data`) need no plugin.
 pub const BUILTIN_PLUGIN: &str = "builtin";
 
-/// Key of the absolute directory in which the plugin and provisioners run.
+/// A key stored alongside a provider's secrets. Its value is the absolute path of the working
+/// directory for the provider plugin and for provisioners.
 pub const DIRECTORY_KEY: &str = "$directory";
 
-/// Key of the list of resource blocks that declare a destroy-time provisioner.
+/// A key stored alongside a provider's secrets. Its value lists the resource blocks that have a
+/// provisioner with `when = destroy`.
 pub const DESTROY_PROVISIONERS_KEY: &str = "$destroy_provisioners";
 
-/// The keys that are stored with a provider's secrets, but are not secret and never reach a plugin.
+/// Keys under which Anneal stores its own data in the same map as a provider's secrets. These
+/// entries are not secret, and are never sent to the provider plugin.
 pub const RESERVED_KEYS: [&str; 3] = [PLUGIN_KEY, DIRECTORY_KEY, DESTROY_PROVISIONERS_KEY];
 
-/// The key in a provider's secrets that holds the secret settings that reference resources. The
-/// value is encoded for [`crate::Evaluator::evaluate_output`].
+/// A key stored alongside a provider's secrets. Its value holds the secret settings that must be
+/// computed from resource attributes. Evaluate the value with
+/// [`crate::Evaluator::evaluate_output`].
 pub const COMPUTED_KEY: &str = "$computed";
 
-/// The hidden parameter that marks a stack whose providers may read resources.
+/// Name of a hidden parameter that acts as a flag. If present, the stack's provider configurations
+/// may reference resource attributes.
 pub const COMPUTED_MARKER: &str = "$computed_providers";
 
 /// Prefix of the type names of Terraform data sources.
@@ -56,8 +63,8 @@ pub const LOCATION_POINTERS: [&str; 16] = [
     "/url",
 ];
 
-/// Returns whether the setting at `pointer` in a provider configuration determines where objects
-/// are located. See `LOCATION_POINTERS`.
+/// Returns whether the JSON pointer names a provider setting that selects where objects are
+/// created, such as an account or an endpoint. See `LOCATION_POINTERS`.
 pub fn is_location(pointer: &str) -> bool {
     LOCATION_POINTERS.contains(&pointer)
 }
@@ -102,9 +109,10 @@ impl ProviderConfig {
         }))
     }
 
-    /// Returns the non-secret settings that reference resources, encoded for
-    /// [`crate::Evaluator::evaluate_output`]. Returns `Some` whenever any setting references a
-    /// resource, even if all such settings are secret.
+    /// Returns the provider settings that are computed from resources, excluding secret settings.
+    /// Pass the bytes to [`crate::Evaluator::evaluate_output`] to get their values.
+    ///
+    /// Returns `None` only if no setting, secret or not, references a resource.
     pub fn computed(&self) -> Option<&[u8]> {
         self.computed.as_deref()
     }
@@ -125,8 +133,9 @@ impl ProviderConfig {
         whole
     }
 
-    /// Returns the provider's name in the `providers` section. The name is available only if the
-    /// configuration has secrets, which is always the case for Terraform providers.
+    /// Returns the provider's name in the template's `providers` section. The name is parsed from
+    /// the name of the parameter that holds the provider's secrets, so the result is `None` without
+    /// such a parameter. Terraform providers always have that parameter.
     pub fn name(&self) -> Option<&str> {
         let (name, _digest) = self
             .secrets
@@ -160,8 +169,8 @@ pub fn selected_plugin<'a>(values: &'a ParameterValues, source: &str) -> Option<
         let of = plugin.get("source").and_then(Json::as_str);
         of.is_some_and(|of| short_address(of) == source)
     };
-    // The secrets retained from earlier revisions may name a plugin too. Prefer the plugin of a
-    // provider that is currently declared.
+    // The selected plugin is stored next to each provider's secrets. Secrets of earlier revisions
+    // are retained, so several entries may match. Prefer an entry of the current revision.
     let found = plugins
         .filter(matches_source)
         .min_by_key(|(is_retained, _)| *is_retained);
@@ -175,12 +184,12 @@ pub fn short_address(source: &str) -> String {
     short.unwrap_or(source)
 }
 
-/// Copies the provider secrets of earlier revisions from `before` to `values`, because old objects
-/// may need these secrets to be deleted. The `given` flag distinguishes such a retained secret from
-/// a currently declared secret.
+/// Copies provider secrets from the previous revision's parameters (`before`) to the new parameters
+/// (`values`). Deleting an old object may still require its old credentials. Each copy has `given`
+/// set, to distinguish it from a currently declared secret.
 ///
-/// `all_current` means that every existing object matches the previous revision, so secrets
-/// retained from older revisions can be dropped.
+/// Set `all_current` if every existing object matches the previous revision. Secrets from even
+/// older revisions can then be dropped.
 pub fn keep_provider_secrets(
     values: &mut ParameterValues,
     before: &ParameterValues,
@@ -192,8 +201,8 @@ pub fn keep_provider_secrets(
             .filter(|(_, value)| !value.given)
             .map(|(name, _)| name)
     }
-    // Drop the secrets retained from earlier revisions only if the set of declared secrets changes
-    // too. Otherwise, resubmitting an identical template would change the stack's parameter values.
+    // Resubmitting an identical template must not change the stack's parameters. Old secrets are
+    // therefore dropped only when the set of declared secrets changes anyway.
     let drop_retained = all_current && !declared(values).eq(declared(before));
     let earlier = before.iter().filter(|(name, _)| name.starts_with(PREFIX));
     for (name, value) in earlier.filter(|(_, value)| !(drop_retained && value.given)) {

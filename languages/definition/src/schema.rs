@@ -32,13 +32,15 @@ pub trait Catalog {
         Vec::new()
     }
 
-    /// Returns the value that the namespace's secrets provide for the parameter `name`.
+    /// Looks up a value for the template parameter `name` among the secrets stored in the stack's
+    /// namespace.
     fn secret_parameter(&self, _name: &str) -> Option<String> {
         None
     }
 
-    /// Returns access to the resources omitted from the source, if the caller compiles
-    /// [excerpts](crate::excerpt) (sources without their unchanged resources).
+    /// Returns a context for looking up the resources that are missing from an
+    /// [excerpt](crate::excerpt). An excerpt is a template with its unchanged resources removed.
+    /// Returns `None` if the caller compiles complete templates.
     fn excerpt(&self) -> Option<&dyn ExcerptContext> {
         None
     }
@@ -84,15 +86,19 @@ pub struct TypeSchema {
     pub any_attribute: bool,
     /// Whether the reference id, which `get_resource` returns, is a secret.
     pub secret_reference_id: bool,
-    /// Whether the type has no reference id, so that `get_resource` is an error.
+    /// Whether resources of this type have no id for `get_resource` to return. If set, using
+    /// `get_resource` on such a resource is an error.
     pub no_reference_id: bool,
-    /// Rules for dependencies on resources that are not referenced explicitly.
+    /// Rules for implicit dependencies. A rule makes a resource of this type wait for resources of
+    /// a given type with a matching property, even without a reference to them.
     pub comes_after: Vec<ComesAfter>,
 }
 
-/// An implicit dependency rule. A resource depends on every resource of type `type_name` whose
-/// value at the path `others` equals its own value at the path `own`. Values are equal if they are
-/// the same string or reference the same resource.
+/// A rule that adds dependencies between resources with matching properties.
+///
+/// The value at path `own` in a resource is compared with the value at path `others` in each
+/// resource of type `type_name`. If they match, the former resource depends on the latter. Values
+/// match if they are the same string or reference the same resource.
 ///
 /// A path starts with a property name. `a.b` selects a map key, `a[].b` selects the key in each
 /// list item, and `a|b` selects the first key that is present. `a>b` follows the `get_resource` at

@@ -1,9 +1,9 @@
 //! Lets a stack (the *reader*) use the outputs of other stacks (its *sources*).
 //!
-//! The compiler inserts these outputs into the reader's definitions as constants, and records the
-//! used values in the reader's hidden parameters. Comparing this record with a source's current
-//! outputs shows whether the reader is out of date. The record also supplies the values when the
-//! cluster recompiles the reader on its own, without a user's request.
+//! The compiler inlines the output values into the reader's resources as constants. The values are
+//! also saved in the reader's hidden parameters, for two purposes. First, comparing them with a
+//! source's current outputs shows whether the reader is out of date. Second, an automatic
+//! recompilation of the reader reuses the saved values.
 
 use std::cell::{Cell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
@@ -12,15 +12,17 @@ use serde_json::{Map, Value as Json, json};
 
 use crate::definition::{ParameterValue, ParameterValues};
 
-/// Prefix of the hidden parameter that records the outputs read from another stack, except for
-/// sensitive values. The rest of the name is that stack's reference, as given by the reading stack.
+/// Prefix of the hidden parameter that records the non-sensitive outputs read from another stack.
+/// The full name is `$stack_outputs.STACK`, where `STACK` is the name by which this stack refers to
+/// the other stack.
 pub const RECORD_PREFIX: &str = "$stack_outputs.";
 
 /// Prefix of the hidden parameter that holds the sensitive outputs read from another stack. As with
 /// any hidden parameter, these values are masked wherever they occur in a response.
 const SECRETS_PREFIX: &str = "$stack_secrets.";
 
-/// Name of the hidden parameter that identifies the Terraform state which the stack replaces.
+/// Name of the hidden parameter that records a stack's Terraform backend. The value identifies the
+/// state that Terraform would use for the same configuration.
 pub const BACKEND: &str = "$backend";
 
 /// Returns whether `name` is a hidden parameter that stores outputs read from another stack.
@@ -28,7 +30,7 @@ pub fn is_record(name: &str) -> bool {
     name.starts_with(RECORD_PREFIX) || name.starts_with(SECRETS_PREFIX)
 }
 
-/// The outputs of a source, by name.
+/// The outputs of another stack that the stack being compiled reads, by output name.
 pub type SourceOutputs = BTreeMap<String, SourceOutput>;
 
 /// An output of another stack: either the value, or the reason why the user cannot read it.
@@ -83,10 +85,13 @@ impl SourceStack {
         &self.outputs
     }
 
-    /// Marks an output as used, and returns its value, or `None` if the source has no such output.
+    /// Returns the value of this stack's output `name`, or `None` if no such output exists. Records
+    /// the read, so that later changes to the output can be detected.
     ///
     /// # Errors
-    /// Returns a message if the output is withheld or unavailable.
+    ///
+    /// Returns a message if the user is not allowed to read the output, or if the output currently
+    /// has no value.
     pub fn use_output(&self, name: &str) -> Result<Option<&OutputValue>, String> {
         self.used.borrow_mut().insert(name.to_owned());
         let (stack, namespace) = (&self.name, &self.namespace);
@@ -104,9 +109,11 @@ impl SourceStack {
         }
     }
 
-    /// Marks all outputs as used. Returns a warning if some outputs are withheld.
+    /// Records that all outputs of this stack are being read. Returns a warning if the user is not
+    /// allowed to read some sensitive outputs.
     ///
     /// # Errors
+    ///
     /// Returns a message if an output is unavailable.
     pub fn use_all(&self) -> Result<Option<String>, String> {
         self.uses_all.set(true);
@@ -128,16 +135,18 @@ impl SourceStack {
         }))
     }
 
-    /// Returns whether the reading stack uses the output `name`, individually or as part of all
-    /// outputs. [`Self::changes`] compares only such outputs.
+    /// Returns whether the stack being compiled has read this stack's output `name`, either by name
+    /// or by reading all outputs. [`Self::changes`] ignores outputs that were not read.
     pub fn is_used(&self, name: &str) -> bool {
         self.uses_all.get() || self.used.borrow().contains(name)
     }
 
-    /// Compares the outputs that were read with the source stack's `current` outputs. Returns
-    /// `None` if nothing changed, or else the names of the changed outputs. The list omits added
-    /// outputs, because users who can view the reading stack may have no access to the source
-    /// stack. An unavailable output counts as unchanged.
+    /// Checks whether the outputs read from this stack differ from its `current` outputs. Returns
+    /// the names of the changed outputs, or `None` if nothing changed. An unavailable output counts
+    /// as unchanged.
+    ///
+    /// If all outputs were read, a new output also counts as a change, but its name is not listed.
+    /// Users of the consuming stack may not be allowed to see this stack.
     pub fn changes(&self, current: &SourceOutputs) -> Option<Vec<String>> {
         let is_changed = |name: &&String| {
             let pair = (self.outputs.get(*name), current.get(*name));
@@ -151,7 +160,8 @@ impl SourceStack {
         (has_added || !changed.is_empty()).then_some(changed)
     }
 
-    /// Records the used outputs in `values`.
+    /// Saves the outputs that were read from this stack into `values`, the parameters of the
+    /// consuming stack. `reference` is the name by which the consuming stack refers to this stack.
     pub fn store(&self, reference: &str, values: &mut ParameterValues) {
         let (mut outputs, mut secrets) = (Map::new(), Map::new());
         for name in self.used.borrow().iter() {
@@ -208,7 +218,8 @@ impl SourceStack {
         })
     }
 
-    /// Reads the records of all sources.
+    /// Loads the recorded outputs of every other stack that this stack has read. The records are
+    /// stored in this stack's parameters, `values`.
     pub fn load_all(values: &ParameterValues) -> impl Iterator<Item = Self> {
         let names = values.keys();
         names.filter_map(|name| Self::load(name.strip_prefix(RECORD_PREFIX)?, values))
@@ -225,7 +236,8 @@ fn comparable(output: Option<&SourceOutput>) -> Option<(&Json, &Json)> {
     }
 }
 
-/// Wraps `value` as a hidden parameter that no user has supplied.
+/// Wraps `value` as a stack parameter that Anneal sets internally. The parameter is marked as
+/// hidden, and as not given by the user.
 pub fn hidden(value: Json) -> ParameterValue {
     ParameterValue {
         value,

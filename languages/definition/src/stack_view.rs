@@ -3,9 +3,11 @@
 
 use crate::definition::{Fragment, Head, ParameterValues};
 
-/// Point lookups into a stored stack.
+/// Read access to individual items of a stored stack, such as a single resource, without loading
+/// the whole stack.
 pub trait StackView {
-    /// Returns the stored head ([`Compiled::head`](crate::Compiled)).
+    /// Returns the stack-wide metadata from the stack's last compilation
+    /// ([`Compiled::head`](crate::Compiled)).
     fn head(&self) -> Head;
     /// Returns the stored environment ([`Compiled::environment`](crate::Compiled)).
     fn environment(&self) -> String;
@@ -18,7 +20,8 @@ pub trait StackView {
     fn body_of(&self, resource: &str) -> Option<Vec<u8>>;
     /// Returns the source of a resource, even if a condition disables the resource.
     fn fragment(&self, resource: &str) -> Option<Fragment>;
-    /// Returns the resources whose fragments use `parameter` ([`Fragment::parameters`]).
+    /// Returns the names of the resources whose template source references `parameter`, as recorded
+    /// in [`Fragment::parameters`].
     fn users_of_parameter(&self, parameter: &str) -> Vec<String>;
     /// Returns the resources that reference or depend on `resource`.
     fn dependents_of(&self, resource: &str) -> Vec<String>;

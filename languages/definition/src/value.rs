@@ -34,13 +34,14 @@ pub struct Call {
     pub arguments: Value,
 }
 
-/// The function of a [`Call`]. The front end that compiled the call defines its meaning.
+/// Identifies the function that a [`Call`] invokes. The function is implemented by the language
+/// front end, such as HOT or HCL, that compiled the call.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub struct Callee {
-    /// The name that is stored in a body.
+    /// The function's name, as written in stored resource and output definitions.
     pub name: &'static str,
-    /// The arguments in which the order of map keys is significant. All other keys are sorted
-    /// when the call is encoded.
+    /// Map keys are normally sorted when a call is encoded. The arguments listed here keep their
+    /// original key order, because that order affects the function's result.
     pub ordered_arguments: &'static [&'static str],
 }
 

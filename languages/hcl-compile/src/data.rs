@@ -22,7 +22,8 @@ pub(crate) fn as_integer(plain: &Plain) -> Option<usize> {
     }
 }
 
-/// Drops the type of a value. A number that JSON parsers would round becomes a string.
+/// Converts an HCL value to untyped, JSON-like data. A number that would lose precision in JSON is
+/// encoded as a string.
 pub(crate) fn to_plain(value: &Value) -> Plain {
     let plain = match value.data() {
         Data::Null => Plain::Null,
@@ -123,8 +124,9 @@ pub(crate) fn as_list(plain: &Plain) -> Option<&[Plain]> {
     }
 }
 
-/// Encodes a constraint like a type, except that an attribute is `[CONSTRAINT]` if required, and
-/// `[CONSTRAINT, DEFAULT]` if optional. `DEFAULT` is null if absent.
+/// Encodes a type constraint for storage. The format is the same as for a type, except for object
+/// attributes. A required attribute is `[CONSTRAINT]`. An optional attribute is `[CONSTRAINT,
+/// DEFAULT]`, where `DEFAULT` is null if no default is given.
 pub(crate) fn constraint_to_plain(constraint: &Constraint) -> Plain {
     let child = |step| constraint_to_plain(&constraint.child(&step));
     let (kind, members) = match constraint.ty() {

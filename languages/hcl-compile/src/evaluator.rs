@@ -63,8 +63,11 @@ impl Evaluator for HclEvaluator {
     }
 }
 
-/// Evaluates an output to a typed value, in which attributes that are not known yet are unknown.
-/// The value has the marks that the configuration gives it, regardless of what `lookup` masks.
+/// Evaluates the stored output `body` to an HCL value. `lookup` supplies resource attributes, and
+/// attributes that are not available yet evaluate to unknown.
+///
+/// Only the configuration determines which parts are marked sensitive. Whether `lookup` reports an
+/// attribute as secret is ignored.
 ///
 /// # Errors
 ///
@@ -159,8 +162,8 @@ struct Run<'a> {
 /// A stored node, translated to an HCL expression.
 struct Node {
     expr: Expr,
-    /// The free `for` variables of the node. Bit N is set if the node uses a variable of the
-    /// enclosing `for` expression at nesting level N.
+    /// A bit set of the enclosing `for` expressions whose loop variables this node uses. Bit N
+    /// represents the loop at nesting level N.
     free: u64,
 }
 

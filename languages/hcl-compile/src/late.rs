@@ -19,8 +19,9 @@ use serde_json::{Value as Json, json};
 
 use crate::data::to_plain;
 
-/// The key under which a provider's hidden configuration stores its [`LateProvider`]. Also the name
-/// of the stack parameter used to evaluate inputs just before a provider call.
+/// A name with two uses, both for inputs that are evaluated just before a provider call. In a
+/// provider's hidden configuration, this key holds the [`LateProvider`] that lists those inputs.
+/// The stack parameter of the same name holds data needed to evaluate them.
 pub const LATE_KEY: &str = "$late";
 
 /// A key in a resource's `$terraform` property. The key is present if the resource has inputs that
@@ -38,14 +39,17 @@ pub(crate) const VALUE_ATTRIBUTE: &str = "value";
 /// list indexes.
 pub type LatePath = Vec<String>;
 
-/// Lists the parts of a provider configuration that are evaluated just before a provider call.
+/// Lists the provider arguments that cannot be stored or that may expire, such as ephemeral values
+/// and temporary credentials. These arguments are evaluated just before a provider call.
 #[derive(Debug, Default)]
 pub struct LateProvider {
     /// The address of the provider instance.
     pub provider: String,
-    /// The parts that are ephemeral, or that the plan did not know. They are stored as null.
+    /// Paths of the provider arguments that are ephemeral or were unknown at plan time. They are
+    /// stored as null, so they must be evaluated before the provider can be called.
     pub required: Vec<LatePath>,
-    /// The credentials that come from data sources. Their planned values are stored as a fallback.
+    /// Paths of the credentials that come from data sources. These may expire, so they are read
+    /// again before provider calls. The values from the plan are stored as a fallback.
     pub renewable: Vec<LatePath>,
 }
 
@@ -60,9 +64,10 @@ impl LateProvider {
         })
     }
 
-    /// Serializes the description into a single string. Every string in a hidden parameter is
-    /// masked in messages, so separate strings would cause the provider and argument names to be
-    /// masked.
+    /// Serializes `self` as a single JSON string, for storage in a hidden parameter.
+    ///
+    /// Every string in a hidden parameter is treated as a secret. If the provider and argument
+    /// names were stored as separate strings, they would be masked in all messages.
     pub(crate) fn to_text(&self) -> String {
         let (required, renewable) = (&self.required, &self.renewable);
         json!({ "provider": self.provider, "required": required, "renewable": renewable })
@@ -86,7 +91,8 @@ pub fn pointer(path: &[String]) -> String {
     pointer
 }
 
-/// Converts a step to its form in a [`LatePath`].
+/// Converts an attribute name, map key or list index to a string, for use as a segment of a
+/// [`LatePath`].
 pub fn step_name(step: &Step) -> String {
     match step {
         Step::Attribute(name) | Step::Key(name) => name.to_string(),
@@ -102,9 +108,11 @@ pub fn to_json(value: &Value) -> Json {
 /// A placeholder in a stored provisioner, which receives an ephemeral value when the provisioner
 /// runs.
 pub struct ProvisionerInput {
-    /// The path of the input's `value` within the list of provisioners.
+    /// Where to insert the ephemeral value: the path from the stored `provisioners` list to this
+    /// input's `value` field.
     pub path: LatePath,
-    /// The ephemeral resource. The type names `var` and `output` denote variables and outputs.
+    /// The address of the ephemeral resource. An ephemeral variable or output is addressed like a
+    /// resource of type `var` or `output`.
     pub address: InstanceAddress,
     is_type: bool,
 }

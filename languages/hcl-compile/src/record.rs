@@ -10,16 +10,16 @@ use serde_json::{Value as Json, json};
 
 /// Metadata about a Terraform resource instance, for use by later plans.
 ///
-/// The record is stored in the resource's `Fragment`, the field that holds the source text for a
-/// resource of a YAML template. Changing that field never causes a provider call.
+/// The record is stored in the resource's `Fragment`, so changing the record never causes a
+/// provider call. YAML templates use the same field for a resource's source text.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct InstanceRecord {
     /// The address of the provider instance, as in a state file.
     pub provider: String,
     /// The addresses of the blocks that the instance depends on.
     pub dependencies: Vec<String>,
-    /// The paths of the sensitive values. A step is the name of an attribute, an index, or a list
-    /// that holds the key of a map.
+    /// The path to each sensitive value in the resource. A path is a list of steps: `"name"` for an
+    /// attribute, `0` for a list index, or `["key"]` for a map key.
     pub sensitive: Vec<Vec<Json>>,
     pub create_before_destroy: bool,
     /// The file that declares the resource.
@@ -50,7 +50,7 @@ impl InstanceRecord {
         })
     }
 
-    /// Returns the text of the fragment.
+    /// Serializes the record as JSON, for storage in the resource's `Fragment`.
     pub fn to_text(&self) -> String {
         let json = json!({
             "create_before_destroy": self.create_before_destroy,

@@ -52,10 +52,12 @@ impl InputValue {
     }
 }
 
-/// The declared root variables that have a value from outside. Defaults are not included.
+/// The values supplied for root variables, for example with `-var` or a `.tfvars` file. Excludes
+/// default values and undeclared variables.
 pub type InputValues = BTreeMap<Name, InputValue>;
 
-/// The winning assignment to a variable, before parsing or evaluation.
+/// The raw value of a root variable, before parsing or evaluation. If several sources set the
+/// variable, this value comes from the source with the highest precedence.
 enum Assignment<'a> {
     Environment(&'a str),
     File(Expr, Span),
@@ -154,8 +156,10 @@ fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
     diagnostic
 }
 
-/// Parses the value that `assignment` gives `variable`. With `has_secrets`, the result and any
-/// errors have no span in a variable definitions file, so diagnostics cannot quote that file.
+/// Parses a variable's value from an environment variable, a `-var` flag or a `.tfvars` file.
+///
+/// Diagnostics quote the source lines that their span covers. If `has_secrets` is set, spans into
+/// `.tfvars` files are therefore dropped from the result and from errors.
 fn parse(
     variable: &Variable,
     assignment: &Assignment<'_>,

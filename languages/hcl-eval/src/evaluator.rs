@@ -1,8 +1,8 @@
-//! The state of an evaluation, and the simple expression forms.
+//! Defines `Evaluator`, and evaluates the simple kinds of expressions.
 //!
-//! Evaluation continues after an ordinary error, with a placeholder value. The language needs
-//! this: in `true ? [] : [x.missing]` the error is dropped, but the second arm is still a tuple
-//! with one element, so the result is a list.
+//! After an ordinary error, evaluation continues with a placeholder value, because a failed
+//! expression can still affect a type. For example, `true ? [] : [x.missing]` ignores the error in
+//! its second arm. That arm still counts as a one-element tuple, so the two arms unify to a list.
 
 mod access;
 mod call;
@@ -177,7 +177,8 @@ impl<'a> Evaluator<'a> {
         Ok((self.error_count == before).then_some(value))
     }
 
-    /// Evaluates `expr`, and returns its first error instead of recording the error.
+    /// Evaluates `expr` without recording its errors in the evaluator. The first error is returned
+    /// next to the value, so that the caller can report or ignore that error.
     fn isolated(&mut self, expr: &Expr) -> Evaluation<Isolated> {
         let (outer, count) = (self.first_error.take(), self.error_count);
         let value = self.evaluate(expr)?;
@@ -206,7 +207,8 @@ impl<'a> Evaluator<'a> {
         converted.map_err(|summary| self.fail(span, summary)).ok()
     }
 
-    /// Records that an operation may process every element of `value`.
+    /// Adds the size of `value` to the `work` counter, for an operation that may visit every
+    /// element of `value`.
     fn add_work(&mut self, value: &Value) {
         self.work += value.size();
     }
@@ -263,7 +265,8 @@ fn string(text: &str) -> Evaluation {
     Ok(Value::string(text))
 }
 
-/// Converts a value that must not be null, or returns the summary of the error.
+/// Converts `value` to `ty`. If the value is null or cannot be converted, returns an error message
+/// that refers to the value as `role`.
 fn convert_required(value: &Value, ty: &Type, role: &str) -> Result<Value, String> {
     if value.is_null() {
         return Err(format!("{role} must not be null"));

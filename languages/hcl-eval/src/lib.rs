@@ -20,7 +20,8 @@ pub use memo::Memo;
 pub use scope::{EmptyScope, ProviderCallError, ProviderFunction, Resolved, Scope};
 pub use type_expression::type_constraint;
 
-/// Estimated bytes of output for a part of a value, including indentation.
+/// Estimated bytes that the console prints per element or attribute of a value, including
+/// indentation. Used to reject values that are too large to display.
 const FORMATTED_BYTES_PER_PART: usize = 64;
 
 /// Evaluates an expression, and charges the work to the current budget. The error has a span.

@@ -24,7 +24,8 @@ pub trait Scope {
         &NoHost
     }
 
-    /// Returns the memo that lets the instances of a block share expensive results.
+    /// Returns the cache for expensive subexpressions, or `None` to disable caching. With a cache,
+    /// an expression such as `x[*].id` is evaluated once for all instances of a block.
     fn memo(&self) -> Option<&Memo> {
         None
     }

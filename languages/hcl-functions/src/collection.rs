@@ -97,9 +97,10 @@ fn list_or_tuple(ty: &Type, elements: Vec<Value>) -> Result<Value> {
     })
 }
 
-/// Returns the concrete type that all `elements` share after their conversion to `declared`, which
-/// may contain `any`. Returns `declared` if no element has a known type, and an error if the types
-/// differ.
+/// Returns the common type of `elements`, or an error if their types differ.
+///
+/// The elements were already converted to `declared`, but that type may contain `any`, so their
+/// actual type can be more specific. Falls back to `declared` if no element has a known type.
 fn settled(declared: &Type, elements: &[Value]) -> Result<Type> {
     let mut types = elements.iter().map(Value::ty).filter(|ty| !ty.is_dynamic());
     let first = types.next().unwrap_or(declared);

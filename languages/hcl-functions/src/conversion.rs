@@ -46,7 +46,8 @@ fn to(name: &'static str, target: Type) -> Function {
         let value = &call.args[0];
         let converted =
             convert(value, call.return_type).map_err(|error| Error::from(error).at(0))?;
-        // As in OpenTofu, an unknown value loses its marks and refinements until it is known.
+        // Match OpenTofu: converting an unknown value yields a plain unknown, without marks such as
+        // sensitive or refinements such as "not null".
         Ok(if value.is_known() {
             converted
         } else {
@@ -66,7 +67,8 @@ fn remark(name: &'static str, change: fn(&Value) -> Value) -> Function {
     .nullable()
 }
 
-/// Replaces ephemeral parts with null. Unknown parts stay unknown, without their refinements.
+/// Implements `ephemeralasnull`, which replaces the ephemeral parts of a value with null. Unknown
+/// parts stay unknown, but lose their refinements (known facts such as "not null").
 fn ephemeral_as_null(value: &Value) -> Value {
     let mut marks = value.marks();
     let is_ephemeral = std::mem::take(&mut marks.ephemeral);

@@ -51,7 +51,8 @@ impl Error {
         }
     }
 
-    /// Attributes an error about the call as a whole to the argument at `index`.
+    /// Marks the argument at `index` as the cause of the error. Has no effect unless the error's
+    /// kind is the generic `ErrorKind::Call`.
     #[must_use]
     pub fn at(mut self, index: usize) -> Self {
         if self.kind == ErrorKind::Call {

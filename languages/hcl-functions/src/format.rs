@@ -128,7 +128,8 @@ struct Verb<'a> {
     flags: &'a str,
     width: usize,
     precision: Option<usize>,
-    /// The zero-based position of an explicitly selected argument.
+    /// The argument that a format directive selects with `[n]`, as a zero-based index: `%[2]s`
+    /// gives `Some(1)`. `None` if the directive has no `[n]`, and so takes the next argument.
     index: Option<usize>,
     letter: char,
 }

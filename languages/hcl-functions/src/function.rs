@@ -1,4 +1,5 @@
-//! Function signatures, and the checks that all calls share.
+//! Defines `Function` and `Param`, and the argument checks that run before any function's
+//! implementation.
 
 use std::borrow::Cow;
 use std::fmt;
@@ -74,8 +75,9 @@ impl Param {
         self
     }
 
-    /// Accepts an unknown or null of type [`Type::Dynamic`]. By default, such an argument makes the
-    /// call return an unknown value of unknown type.
+    /// Allows an argument whose type is not known ([`Type::Dynamic`]), which is possible only for a
+    /// null or unknown value. By default, such an argument makes the call return an unknown value
+    /// of unknown type.
     #[must_use]
     pub fn allow_dynamic(mut self) -> Self {
         self.allow_dynamic = true;
@@ -126,8 +128,8 @@ impl Function {
         }
     }
 
-    /// Creates a function whose return type depends on its arguments, and whose result is never
-    /// null. `rule` runs before `body`, and also for unknown arguments.
+    /// Creates a function whose return type is computed from its arguments by `rule`. `rule` runs
+    /// before `body`, even if some arguments are unknown. The function's result is never null.
     pub fn generic(
         name: impl Into<Cow<'static, str>>,
         params: impl IntoIterator<Item = Param>,
@@ -155,8 +157,9 @@ impl Function {
         self
     }
 
-    /// Leaves an unknown result without marks. OpenTofu does so for a few functions, which affects
-    /// `after_sensitive` in a plan. The result is marked once the arguments are known.
+    /// Stops the marks of the arguments, such as sensitive, from being copied to an unknown result.
+    /// The result is still marked once the arguments are known. OpenTofu treats a few functions
+    /// this way, and the difference shows in a plan's `after_sensitive`.
     #[must_use]
     pub(crate) fn unmarked_if_unknown(mut self) -> Self {
         self.unmarked_if_unknown = true;

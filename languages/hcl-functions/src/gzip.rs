@@ -1,8 +1,9 @@
-//! The gzip format, with the bytes that OpenTofu 1.11 produces.
+//! A gzip compressor whose output is byte-for-byte identical to that of OpenTofu 1.11.
 //!
-//! Any compressor yields valid gzip, but a different byte in `user_data` replaces a server. This
-//! compressor therefore makes the same choices as Go's at its default level, where RFC 1951 leaves
-//! them open: which matches to use, where blocks end, and how to break ties between code lengths.
+//! The output often ends up in a server's `user_data`, where any changed byte forces a replacement
+//! of the server. RFC 1951 leaves several choices open: which matches to use, where blocks end, and
+//! how to break ties between code lengths. This compressor makes the same choices as Go's at its
+//! default level.
 
 mod block;
 mod huffman;

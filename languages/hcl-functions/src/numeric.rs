@@ -75,8 +75,8 @@ fn from_float(result: f64) -> Result<Value> {
     number.ok_or_else(|| Error::new("the result is not a real number"))
 }
 
-/// Raises `base` to the whole part of `exponent` by repeated squaring, which rounds as OpenTofu
-/// does.
+/// Computes `base^exponent` with the same rounding as OpenTofu. To match, the integer part of the
+/// exponent is applied by repeated squaring.
 fn power(base: f64, exponent: f64) -> f64 {
     let accurate = libm::pow(base, exponent);
     if [accurate, base, exponent]

@@ -37,7 +37,8 @@ fn charge_memory(bytes: usize) -> Result<()> {
     Ok(())
 }
 
-/// Charges for a newly built string, and wraps it in a value.
+/// Wraps a function's string result in a `Value`. Enforces the length limit, and charges the
+/// string's size to the evaluation budget.
 pub(crate) fn string(text: impl Into<String>) -> Result<Value> {
     let text = text.into();
     check_length(text.len())?;

@@ -23,8 +23,8 @@ const MAX_COMPILED_BYTES: usize = 16 << 20;
 const MAX_CACHED_WEIGHT: usize = 100_000;
 /// Fixed overhead that is added to the weight (estimated compiled size) of every pattern.
 const BASE_WEIGHT: usize = 100;
-/// Compiling a pattern costs this many evaluation budget steps times the pattern's weight, an
-/// estimate of its compiled size.
+/// Compiling a pattern costs `weight * COMPILE_STEPS` steps of the evaluation budget, where
+/// `weight` is the estimated size of the compiled pattern.
 const COMPILE_STEPS: usize = 10;
 /// A search costs `pattern weight * text length / SEARCH_WORK_PER_STEP` budget steps, because its
 /// worst-case time is proportional to that product.

@@ -91,8 +91,9 @@ fn trimmer(
     })
 }
 
-// The language uses Unicode's simple case mappings, which map a character to a single character.
-// The standard library offers only the full mappings, so the exceptions are listed here.
+// HCL's case functions map each character to exactly one character (Unicode's simple case
+// mappings). Rust uses the full mappings, which can yield several, as in `ß` to `SS`. The functions
+// below handle the characters for which the two differ.
 
 fn lowercase(c: char) -> char {
     c.to_lowercase().next().unwrap_or(c)

@@ -13,7 +13,7 @@ use crate::providers::Providers;
 
 type TypeKey = (ProviderAddress, ResourceMode, Name);
 
-/// The providers of a run, and the resource types that the run has used.
+/// Gives access to the providers, and caches the schema of each resource type on first use.
 pub(crate) struct Catalog<'a> {
     pub(crate) providers: WithBuiltin<'a>,
     types: RefCell<BTreeMap<TypeKey, Rc<ResourceType>>>,

@@ -52,7 +52,8 @@ pub struct Plan {
     pub provider_data_arguments: BTreeMap<ProviderConfigAddress, BTreeSet<Name>>,
     /// The blocks that have `create_before_destroy`, or inherit the setting from a dependent.
     pub create_before_destroy: BTreeSet<ConfigResource>,
-    /// Replaced objects whose deletion is still pending. The caller adds them for display.
+    /// Old objects that have been replaced but not deleted yet. The planner leaves this list empty;
+    /// the caller fills it in so that the objects are displayed with the plan.
     pub deposed: Vec<DeposedObject>,
     pub coverage: Coverage,
     /// The part of each module that an incremental plan can skip. Empty unless
@@ -234,7 +235,8 @@ pub struct OutputChange {
     /// The output's value before the change. If the output was sensitive, the whole value is marked
     /// sensitive.
     pub before: Value,
-    /// Marked as a whole if the output is sensitive.
+    /// The output's value after the change. If the output is sensitive, the whole value is marked
+    /// sensitive.
     pub after: Value,
 }
 

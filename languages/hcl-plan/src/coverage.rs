@@ -49,8 +49,8 @@ impl fmt::Display for DeferralReason {
 #[derive(Clone, Debug, Default)]
 pub struct Coverage {
     pub(crate) targets: Vec<Target>,
-    /// The blocks that are planned in full although they are not targeted: the dependencies of a
-    /// target or, in a destroy plan, its dependents.
+    /// The blocks that `-target` includes indirectly, with all their instances. These are the
+    /// dependencies of the targets or, in a destroy plan, their dependents.
     pub(crate) related: BTreeSet<ConfigResource>,
     /// The old addresses of objects that would move to a deferred block. These objects stay at
     /// their old addresses, and are left out of this plan.
@@ -73,8 +73,11 @@ impl Coverage {
     }
 }
 
-/// Defers the deletion of a removed block if an object of a deferred block still depends on that
-/// block. An object must not be deleted before its dependents.
+/// Postpones deletions that would happen too early.
+///
+/// `deferred` holds the blocks that are left for a later plan. Their existing objects may depend on
+/// a block that was removed from the configuration. An object must not be deleted before its
+/// dependents, so the removed block is added to `deferred` too.
 pub(crate) fn keep_dependencies<'a>(
     deferred: &mut BTreeMap<ConfigResource, DeferralReason>,
     objects: impl Iterator<Item = (&'a InstanceAddress, &'a StateObject)>,

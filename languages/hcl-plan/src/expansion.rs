@@ -56,7 +56,7 @@ pub(crate) fn argument_name(repetition: &Repetition) -> &'static str {
     }
 }
 
-/// Returns the error for instances that are unknown during a plan.
+/// Returns the error for a `count`, `for_each` or `enabled` whose value is not known at plan time.
 pub(crate) fn unknown_error(repetition: &Repetition) -> Diagnostic {
     let name = argument_name(repetition);
     let hint = match repetition {
@@ -146,7 +146,8 @@ pub(crate) fn collect<'k>(
     }
 }
 
-/// Converts the value of a key expression in an address.
+/// Evaluates the index in an address, such as `each.key` in `a.b[each.key]`, to an instance key.
+/// The value must be a string or a non-negative integer, without marks such as sensitive.
 pub(crate) fn instance_key(expr: &Expr, scope: &dyn Scope) -> Result<InstanceKey, Diagnostic> {
     let value = evaluate(expr, scope)?;
     let text = value.as_str().map(|text| InstanceKey::String(text.into()));

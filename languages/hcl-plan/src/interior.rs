@@ -1,9 +1,11 @@
-//! The parts of module instances that an incremental plan can omit.
+//! Defines which parts of a configuration an incremental plan can skip.
 //!
-//! The *interior* of a child module consists of the managed resources, local values and outputs
-//! that nothing outside the interior depends on, and whose evaluation has no effects. An interior
-//! is therefore a function of its source, its inputs and its stored objects, and omitting the
-//! interior changes no other part of the plan.
+//! The *interior* of a child module is a subset of its managed resources, locals and outputs.
+//! Nothing outside the interior depends on them, and evaluating them uses no files, provider
+//! functions, time or randomness.
+//!
+//! Skipping an interior therefore cannot affect the rest of the plan. The interior's own plan
+//! depends only on its source code, its inputs and its stored objects.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -12,32 +14,33 @@ use anneal_hcl_config::address::{
 };
 use anneal_hcl_value::Value;
 
-/// The module instances whose interiors, as defined in the module documentation, an incremental
-/// plan skips.
+/// Specifies what an incremental plan skips. In each listed module instance, the plan skips the
+/// interior: the blocks that the rest of the configuration does not depend on.
 ///
-/// The skipped blocks are not evaluated, and their objects are absent from the prior state. After
-/// planning, the caller must verify that all skipped interiors are unchanged, or else discard the
-/// plan.
+/// Skipped blocks are not evaluated, and their objects are absent from the prior state. After
+/// planning, the caller must verify that they are unchanged, or else discard the plan.
 #[derive(Clone, Debug, Default)]
 pub struct Omitted {
     pub modules: BTreeSet<ModuleInstance>,
     /// The resource blocks for which the plan skips at least one existing object.
     pub blocks: BTreeSet<ConfigResource>,
-    /// Number of omitted objects.
+    /// Number of existing resource instances that the incremental plan skips.
     pub instances: usize,
 }
 
-/// The part of a module that an incremental plan can skip, as defined in the module documentation.
-/// Contains at least one resource.
+/// The resources, locals and outputs of a child module that the rest of the configuration does not
+/// depend on. An incremental plan can skip them if they are unchanged. Contains at least one
+/// resource. See the module documentation.
 #[derive(Clone, Debug, Default)]
 pub struct Interior {
-    /// The resource blocks, with their providers.
+    /// The resource blocks in this interior, each mapped to the provider configuration that the
+    /// block uses.
     pub blocks: BTreeMap<ResourceAddress, ProviderConfigAddress>,
-    /// For each instance of the module, the outside values that this part of the module reads, such
-    /// as variables. Also covers the instances that the plan skipped.
+    /// The external values that the interior reads, such as module variables, for each module
+    /// instance. Includes the instances that this plan skipped.
     pub inputs: Vec<(ModuleInstance, Vec<Input>)>,
-    /// The module instances in which a resource of `blocks` was not known to be unchanged, so that
-    /// its provider had to be called to plan the resource.
+    /// The module instances whose interior may have changed. In each, the planner had to call a
+    /// provider for at least one resource in `blocks`.
     pub unsettled: BTreeSet<ModuleInstance>,
 }
 
@@ -45,8 +48,8 @@ pub struct Interior {
 /// may skip the interior only if all such values are unchanged.
 #[derive(Clone, Debug)]
 pub struct Input {
-    /// The module instance that declares the value. For an output, this is a child of the instance
-    /// that reads the value. Otherwise, this is the reading instance itself.
+    /// The module instance that declares the input value. Usually this is the instance that reads
+    /// the value. For `module.child.out`, this is the instance of `child`.
     pub module: ModuleInstance,
     pub name: InputName,
     pub value: Value,

@@ -16,7 +16,8 @@ pub struct LateRequest {
     /// The current attributes of each managed resource instance. The value is unknown if the
     /// instance has not been created yet.
     pub objects: BTreeMap<InstanceAddress, Value>,
-    /// The root variables whose values were given to the plan, but are no longer available.
+    /// The root variables that were set at plan time, but whose values are no longer available.
+    /// Evaluation fails with `LateError::LostVariable` if it needs any of them.
     pub lost_variables: BTreeSet<Name>,
 }
 
@@ -42,7 +43,8 @@ impl LateTarget {
     }
 }
 
-/// The reason why a [`LateTarget`] has no value.
+/// An error from evaluating a [`LateTarget`]: a value that the plan could not store, and that is
+/// computed during the apply instead.
 #[derive(Debug)]
 pub enum LateError {
     /// The configuration does not contain the target.

@@ -14,7 +14,8 @@ use crate::changes::Plan;
 use crate::report::Report;
 use crate::state::{State, StateObject};
 
-/// A module call or a resource block.
+/// Identifies a resource block by its module path and address. If the address is `None`, identifies
+/// the `module` block at that path.
 type Declaration = (ModulePath, Option<ResourceAddress>);
 
 /// The `moved` and `removed` blocks of all modules, with the module that contains each block.
@@ -23,8 +24,8 @@ pub(crate) struct Refactorings<'a> {
     /// Each `moved` block with the path of its module. The blocks of child modules come before
     /// those of their parents.
     moved: Vec<(&'a ModulePath, &'a Moved)>,
-    /// The blocks that appear as `from` or `to` in a `moved` block. They get no implicit move when
-    /// `count` is added or removed.
+    /// The blocks that a `moved` block names in `from` or `to`. Adding or removing `count` normally
+    /// moves an object between `a.b` and `a.b[0]` automatically. These blocks are exempt.
     mentioned: BTreeSet<Declaration>,
     removed: BTreeMap<Declaration, &'a Removed>,
 }
@@ -78,7 +79,9 @@ impl<'a> Refactorings<'a> {
         })
     }
 
-    /// Returns whether a `removed` block asks to keep the objects of a resource.
+    /// Returns whether the objects of `block` must be dropped from the state without being deleted.
+    /// A `removed` block for the resource or an enclosing module requests this, unless it sets
+    /// `destroy = true`.
     pub(crate) fn is_forgotten(&self, block: &ConfigResource) -> bool {
         let own = (block.module.clone(), Some(block.resource.clone()));
         let modules = std::iter::successors(Some(block.module.clone()), ModulePath::parent);
@@ -96,7 +99,8 @@ impl<'a> Refactorings<'a> {
         let managed = (state.resources.iter())
             .filter(|(address, _)| address.resource.mode == ResourceMode::Managed);
         let mut routes: Vec<_> = managed.map(|it| (self.destination(it.0), it)).collect();
-        // If several objects end up at the same address, the object with the fewest moves wins.
+        // `moved` blocks can lead several objects to the same address. Process the shortest chains
+        // of moves first, so that the object with the fewest moves gets the address.
         routes.sort_by_key(|((_, hops), _)| *hops);
         let mut objects = BTreeMap::new();
         for ((destination, _), (address, object)) in routes {
@@ -172,7 +176,8 @@ impl<'a> Refactorings<'a> {
         address.resource.instance(&module, key)
     }
 
-    /// Reports the `moved` blocks whose source still exists in the expanded configuration.
+    /// Reports each `moved` block whose `from` address is still declared, after `count` and
+    /// `for_each` are expanded.
     pub(crate) fn check_sources<'m>(
         &self,
         plan: &Plan,

@@ -41,21 +41,25 @@ pub struct Options {
     /// Defers the blocks whose instances or providers are unknown until other changes are applied.
     /// See [`Plan::deferred`](crate::Plan::deferred).
     pub allow_deferral: bool,
-    /// Lets the plan skip provider calls for objects whose stored state is known to be up to date.
-    /// Such an object needs no call at all if its configuration is unchanged, and no refresh before
-    /// its deletion is planned.
+    /// If set, reports which stored objects are up to date, so that the plan can skip provider
+    /// calls. An up-to-date object with an unchanged configuration needs no calls. An up-to-date
+    /// object that will be deleted needs no refresh.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
-    /// Enables incremental planning. The plan skips these parts of module instances, and fills in
-    /// [`Plan::interiors`](crate::Plan::interiors). Not valid with `targets`, `replace` or
-    /// `destroy`.
+    /// If set, enables incremental planning, and lists the module instances that the caller expects
+    /// to be unchanged. The plan skips the blocks in those instances that nothing else depends on,
+    /// and fills in [`Plan::interiors`](crate::Plan::interiors). Cannot be combined with `targets`,
+    /// `replace` or `destroy`.
     pub omitted: Option<Omitted>,
 }
 
-/// The configurations with which the stored objects were last applied.
+/// Tells the planner which objects and configurations are unchanged since their last apply, so that
+/// the planner can skip provider calls for them.
 pub trait AppliedConfigs: Send + Sync {
-    /// Returns whether the object at `address` is current: the real object is known to match the
-    /// prior state, and was applied with this provider configuration and the current provider
-    /// version.
+    /// Returns whether the stored state of the object at `address` is up to date, so that the
+    /// planner can skip refreshing the object.
+    ///
+    /// The real object must be known to match the stored state. The object must also have been
+    /// applied with `provider_config` and the current provider version.
     fn is_current(
         &self,
         address: &InstanceAddress,

@@ -222,7 +222,8 @@ pub struct ImportRequest {
     pub id: String,
 }
 
-/// A request to convert an object to the resource type of `address`.
+/// Asks a provider to convert a stored object from `source_type` to the resource type of `address`,
+/// when the object moves between types.
 #[derive(Clone, Debug)]
 pub struct MoveRequest {
     pub provider: Arc<ProviderInstance>,

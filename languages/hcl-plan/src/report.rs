@@ -14,8 +14,9 @@ const MAX_REPEATS: usize = 5;
 /// Minimum length of a secret to mask in provider messages. Masking a shorter string would also
 /// hide parts of ordinary words.
 const MIN_MASKED_BYTES: usize = 3;
-/// Temporary placeholder for a masked secret. The placeholder is shorter than any masked secret, so
-/// masking further secrets cannot alter it.
+/// Temporarily replaces each secret while a message is being redacted. Secrets are replaced one
+/// after another. This marker is too short to contain a secret, so later replacements leave it
+/// intact.
 const MASK: &str = "\0";
 
 /// The severity, the source location and the summary of a diagnostic.

@@ -93,12 +93,15 @@ fn try_plan(
     Some(walk.plan(&refactorings, objects, &providers))
 }
 
-/// Evaluates a part of a configuration against the stored objects. Only the data sources and the
-/// ephemeral resources that the part needs are read, and only their providers are configured.
+/// Evaluates, during the apply, a value that the plan could not store, such as a write-only
+/// argument. Managed resources take their values from the stored state.
+///
+/// Reads only the data sources and ephemeral resources that the value needs, and configures only
+/// their providers.
 ///
 /// # Errors
 ///
-/// Returns an error if the part or one of its dependencies cannot be evaluated.
+/// Returns an error if the value or any of its dependencies cannot be evaluated.
 pub fn evaluate_late(
     context: Context<'_>,
     options: &Options,

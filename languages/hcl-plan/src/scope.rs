@@ -13,7 +13,7 @@ use crate::expansion::{Item, collect};
 use crate::graph::{Graph, ModuleId, NodeId, ROOT, Referent, unavailable_name};
 use crate::provider_function::call_provider_function;
 
-/// A module instance.
+/// Identifies one instance of a module, such as `module.a[0]`, by its indexes.
 #[derive(Clone, Copy)]
 pub(crate) struct Site {
     pub(crate) module: ModuleId,
@@ -30,7 +30,8 @@ impl Site {
 
 pub(crate) struct ExpandedModule {
     pub(crate) address: ModuleInstance,
-    /// The calling instance. The root module is its own parent.
+    /// The module instance that contains this instance's `module` block. The root module is its own
+    /// parent.
     pub(crate) parent: Site,
     pub(crate) item: Item,
     /// Whether an incremental plan skips the resources, locals and outputs of this module instance
@@ -81,7 +82,8 @@ impl Values {
         (0..self.instances[module].len()).map(move |instance| Site { module, instance })
     }
 
-    /// Returns an unknown value if the node has failed or was not evaluated.
+    /// Returns the value of `node` in the given instance of its module. The value is unknown if the
+    /// node failed or has not been evaluated.
     pub(crate) fn get(&self, node: NodeId, instance: usize) -> Value {
         (self.nodes[node].get(instance).cloned()).unwrap_or_else(Value::dynamic)
     }

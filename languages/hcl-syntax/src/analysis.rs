@@ -9,7 +9,8 @@ use crate::{
     parser,
 };
 
-/// A use of a name that no enclosing `for` expression binds.
+/// A reference in an expression to something defined outside of the expression, such as `var.a`.
+/// The loop variables of `for` expressions are not references.
 #[derive(Clone, Copy, Debug)]
 pub struct Reference<'a> {
     pub traversal: &'a Traversal,

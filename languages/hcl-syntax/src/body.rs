@@ -16,7 +16,8 @@ const JSON_COMMENT: &str = "//";
 
 /// The contents of a file or a block. Clones share the contents.
 ///
-/// JSON does not distinguish blocks from attributes, so [`Body::content`] asks the caller.
+/// In JSON syntax, blocks and attributes look the same. The caller of [`Body::content`] must
+/// therefore specify which names are blocks.
 #[derive(Clone, Debug)]
 pub struct Body {
     items: Arc<[Item]>,
@@ -110,11 +111,13 @@ impl Body {
         self.items.iter().map(Item::name)
     }
 
-    /// Returns all attributes and blocks.
+    /// Splits the body into attributes and blocks.
     ///
-    /// `labels` returns the number of labels if a name is a block type. Blocks with another number
-    /// of labels are reported and dropped. For other names, a JSON property is an attribute, and
-    /// native items are returned as written, so the caller must reject the names it does not know.
+    /// `labels(name)` must return the expected number of labels if `name` is a block type, and
+    /// `None` otherwise. A block with the wrong number of labels is reported and dropped.
+    ///
+    /// If `labels` returns `None`, a JSON property becomes an attribute, and an item in native
+    /// syntax is returned as written. The caller must reject unknown names itself.
     pub fn content(
         &self,
         labels: impl Fn(&str) -> Option<usize>,

@@ -30,12 +30,13 @@ pub use scale::{
 /// Name of the hidden parameter that marks a stack as containing nested templates or groups.
 pub const NESTED: &str = "$nested";
 
-/// The value of [`NESTED`] if the stack's first nested template or group was submitted through the
-/// Heat API. When the cluster later recompiles such a stack on its own, any new groups also follow
-/// Heat's conventions.
+/// A value of the [`NESTED`] parameter that selects Heat's conventions for groups. Set if the
+/// stack's first nested template or group was submitted through the Heat API. The value is stored
+/// so that groups added by an automatic recompilation follow the same conventions.
 pub const HEAT_FORM: &str = "heat";
 
-/// Prefix of the hidden parameters that store the state of groups.
+/// Name prefix of the hidden stack parameters that store each resource group's state, such as its
+/// size, between compilations.
 pub const GROUP_STATE_PREFIX: &str = "$group.";
 
 /// Prefix of the hidden parameters that store the resolved values of deferred properties. A
@@ -46,21 +47,27 @@ pub const GROUP_STATE_PREFIX: &str = "$group.";
 /// exactly this name.
 pub const RESOLVED_PREFIX: &str = "$known.";
 
-/// Name suffix of a resolver: a generated resource that evaluates the deferred properties of a
-/// nested template or group. User-defined names cannot contain `/`, so the name cannot collide with
-/// theirs.
+/// Name suffix of a generated resolver resource. The contents of a nested template or group can
+/// depend on another resource's attributes. The resolver evaluates the properties concerned once
+/// those attributes are known.
+///
+/// User-defined names cannot contain `/`, so they never collide with a resolver's name.
 pub const RESOLVER_SUFFIX: &str = "//known";
 
-/// Suffix of the helper resource that completes when a group's rolling update has finished. The
-/// state machine recognizes the same suffix, and deletes removed members only afterwards.
+/// Name suffix of a generated resource that completes when a group's rolling update has finished.
+/// The state machine identifies this resource by the suffix, and waits for it before deleting the
+/// members that were removed from the group.
 pub const ROLLOUT_SUFFIX: &str = "//rollout";
 
-/// The key in a group member's stored source that marks the member as added by a rolling update.
+/// Marks a group member that a rolling update added. The marker is a key in the source text that is
+/// stored for the member.
 pub const ADDED_BY_ROLLOUT: &str = "added_by_rollout";
 
-/// The resource type that scales a group when signalled. The compiler lists such resources as users
-/// of the parameter [`RESOLVED_PREFIX`], which is how the dispatcher finds the resources that can
-/// change a stack's contents.
+/// The resource type that resizes a group when it receives a signal.
+///
+/// The dispatcher needs to find all resources that can change a stack's contents. To do so, it
+/// looks up the users of the parameter [`RESOLVED_PREFIX`]. The compiler therefore records each
+/// scaling policy as using that parameter.
 pub const SCALING_POLICY: &str = "OS::Heat::ScalingPolicy";
 
 /// Returns whether `type_name` is [`SCALING_POLICY`] or its CloudFormation variant.
@@ -75,12 +82,14 @@ pub fn is_scaling_policy(type_name: &str) -> bool {
 /// scaling policy.
 pub const LAST_SIGNAL_PREFIX: &str = "$scaled.";
 
-/// Prefix of the hidden parameters that record a failed expansion of a nested template or group:
-/// the values of the deferred properties that were tried, and why the values were rejected.
+/// Prefix of the hidden parameters that record why a nested template or group could not be
+/// expanded. Expansion may depend on property values that come from other resources. Each record
+/// holds the values that were tried, and the reason why they were rejected.
 pub const REJECTED_PREFIX: &str = "$refused.";
 
-/// The attribute of a generated resolver resource (see `RESOLVER_SUFFIX`) that holds the evaluated
-/// values of the deferred properties.
+/// The attribute in which a resolver resource (see `RESOLVER_SUFFIX`) returns its result. The
+/// result holds the values of those properties of a nested template or group that had to wait for
+/// other resources.
 pub const RESOLVED_ATTRIBUTE: &str = "known";
 
 /// Returns whether `name` is the path of a resource inside a nested template or group.

@@ -9,23 +9,28 @@ use crate::definition::{ParameterValue, ParameterValues};
 /// made directly to a nested template or group, without editing the parent template.
 pub const OVERRIDE_PREFIX: &str = "$override.";
 
-/// The key under which a scaling group's override stores a digest of the member definition that the
-/// override is based on. Other overrides are cleared when the parent stack is updated, but an
-/// override with this key lasts until the member definition changes.
+/// A key in a scaling group's override (a change that a client made directly to the group). Its
+/// value is a digest of the group's member definition at the time of the override.
+///
+/// Updating the parent stack normally clears overrides. An override with this key is kept until the
+/// member definition changes.
 pub const OVERRIDE_BASE: &str = "base";
 
-/// Number of map levels below `members` that are merged when two overrides are combined. A value at
-/// `members.NAME.properties.PROPERTY` is replaced as a whole.
+/// How deeply two direct updates to a group's `members` map are merged. The three levels are
+/// `NAME`, `properties` and `PROPERTY`. The value of a property is replaced, not merged.
 const MEMBER_DEPTH: usize = 3;
 
-/// Returns the name of the file that holds the overriding template of the nested stack at `path`.
+/// A client can update a nested stack directly with a new template. Returns the file name under
+/// which that template is stored for the nested stack at `path`.
 pub fn override_file(path: &str) -> String {
     let flat = path.replace('%', "%25").replace('/', "%2F");
     format!("nested-update.{flat}.yaml")
 }
 
-/// Merges `change` into the stored override of the nested stack at `path`. For the stacks nested
-/// further below, this is an update of their parent, so their overrides are cleared as in
+/// Records a change that a client made directly to the nested stack at `path`, merging `change`
+/// with earlier such changes (its override).
+///
+/// Updating a stack resets its descendants, so the overrides below `path` are cleared as in
 /// `clear_overrides`.
 pub fn store_override(values: &mut ParameterValues, path: &str, change: Map<String, Json>) {
     let name = format!("{OVERRIDE_PREFIX}{path}");
@@ -45,8 +50,9 @@ pub fn store_override(values: &mut ParameterValues, path: &str, change: Map<Stri
     }
 }
 
-/// Discards the changes that clients have made directly to nested stacks, for an update of the root
-/// stack. Overrides that have the `OVERRIDE_BASE` key are kept.
+/// Discards the overrides, which are changes that clients made directly to nested stacks. Called
+/// when the root stack is updated. Scaling group overrides that have the `OVERRIDE_BASE` key are
+/// kept.
 pub fn clear_overrides(values: &mut ParameterValues) {
     clear_with_prefix(values, OVERRIDE_PREFIX);
 }

@@ -10,7 +10,8 @@ use crate::definition::ParameterValues;
 /// The key in a group's stored state that holds the size requested by a scaling policy. The next
 /// compilation resizes the group and drops the key.
 pub const SCALED_TO: &str = "scaled_to";
-/// The state key for [`Scale::scaled_ms`].
+/// The JSON key under which a scaling group's stored state holds the time of its last resize
+/// signal, [`Scale::scaled_ms`].
 pub const SCALED_MS: &str = "scaled_ms";
 /// The state key for the [`LastScaling`] record.
 pub const LAST_SCALING: &str = "last_scaling";
@@ -64,7 +65,8 @@ impl Scale {
         })
     }
 
-    /// Stores this size in `values`, so that the next compilation resizes `group`.
+    /// Requests that `group` be resized to `self.size`. The request is stored in the stack's
+    /// parameters, `values`, and takes effect when the stack is next compiled.
     pub fn put(self, values: &mut ParameterValues, group: &str) {
         if let Some(state) = state_mut(values, group) {
             state.insert(SCALED_TO.to_owned(), self.size.into());
@@ -82,13 +84,14 @@ impl Scale {
 pub struct LastScaling {
     /// The policy that was signalled.
     pub policy: String,
-    /// The log index of the signal.
+    /// The Raft log index of the signal that triggered the resize.
     pub index: u64,
     /// The revision that resized the group.
     pub revision: u64,
     /// The `cooldown` in seconds, by policy. Policies that set no cooldown are omitted.
     pub policy_cooldowns: BTreeMap<String, f64>,
-    /// The group's own `cooldown` in seconds. Set by the compilation that resizes the group.
+    /// The `cooldown` property of the group itself, as opposed to that of a scaling policy, in
+    /// seconds. The compiler fills in this field when it resizes the group.
     pub group_cooldown: f64,
 }
 
@@ -109,7 +112,8 @@ impl LastScaling {
         })
     }
 
-    /// Writes this record into the stored state of `group`.
+    /// Records `self` as the most recent resize of `group`. The group's state is stored in
+    /// `values`, the stack's parameters.
     pub fn put(&self, values: &mut ParameterValues, group: &str) {
         let last = json!({
             "policy": self.policy, "index": self.index, "revision": self.revision,
@@ -120,8 +124,9 @@ impl LastScaling {
         }
     }
 
-    /// Returns for how many seconds after this resize signals to `policy` are ignored. This is the
-    /// longer of two cooldowns: that of `policy`, and that of the policy that resized the group.
+    /// Returns how many seconds `policy` must wait after this resize before it accepts another
+    /// signal. The result is the cooldown of `policy` or the cooldown of the policy that caused the
+    /// resize, whichever is longer.
     pub fn cooldown_of(&self, policy: &str) -> f64 {
         let of = |policy: &str| {
             let own = self.policy_cooldowns.get(policy);

@@ -19,7 +19,7 @@ const SIZE_CLASSES: [usize; 4] = [8 << 10, 128 << 10, 1 << 20, 10 << 20];
 pub(super) const COMPILED_BYTES_PER_STEP: usize = 16;
 /// Size of one automaton state in a compiled pattern, in bytes.
 const STATE_BYTES: usize = 32;
-/// Parser memory for each byte of a pattern, in bytes.
+/// Estimated bytes of memory that the regex parser uses per byte of pattern text.
 const SYNTAX_BYTES: usize = 256;
 /// Parser memory for a character class, in bytes: `\w` has about 800 Unicode ranges.
 const CLASS_BYTES: usize = 8 << 10;
@@ -38,7 +38,8 @@ pub(super) struct PatternCache {
 }
 
 impl PatternCache {
-    /// Accounts for a new pattern of this size, first clearing the cache if it is full.
+    /// Adds `bytes` to the cache's total size, before a new pattern is inserted. Clears the cache
+    /// first if the total already exceeds `CACHE_BYTES`.
     pub(super) fn make_room(&mut self, bytes: usize) {
         if self.bytes > CACHE_BYTES {
             *self = Self::default();
@@ -53,7 +54,7 @@ pub struct Linear {
     regex: Regex,
     /// Upper bound on the memory used by the pattern and its capture groups, in bytes.
     pub bytes: usize,
-    /// Estimate of the number of states that can be active at the same time.
+    /// Estimated number of automaton states that a search with this regex tracks at the same time.
     width: usize,
 }
 
@@ -77,9 +78,8 @@ impl Linear {
     }
 
     fn of(regex: Regex, size: usize) -> Result<Self, Exhausted> {
-        // Multiply the automaton's size by the number of capture groups. For each state and group,
-        // a search stores a start and an end offset in two tables (current and next), which takes
-        // `STATE_BYTES`.
+        // Estimate the memory for a search. A search needs `STATE_BYTES` for each combination of
+        // automaton state and capture group: a start and an end offset, in each of two tables.
         let bytes = size.saturating_mul(regex.captures_len());
         budget::probe(bytes)?;
         let width = unrolled_length(regex.as_str()).min(size / STATE_BYTES);

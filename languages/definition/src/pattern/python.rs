@@ -163,9 +163,10 @@ impl<'p> Translator<'p> {
     fn quantify(&mut self, quantifier: &str, is_optional: bool) {
         let mode = self.take(1, |c| b"?+".contains(c));
         match self.atom.take() {
-            // The regex crates reject a quantifier on a group that matches no characters, such as a
-            // look-ahead. Matching such a group once is equivalent, so drop the quantifier, or
-            // write `(?:…|)` if zero repetitions are allowed.
+            // The next three arms handle a quantifier on a group that consumes no characters, such
+            // as `(?=a)+`. The regex crates reject that syntax. Repeating such a group has no
+            // effect, so drop the quantifier. If zero repetitions are allowed, write `(?:GROUP|)`
+            // instead.
             Some((start, Atom::EmptyGroup)) if self.out.len() - start > MAX_PATTERN_BYTES => {
                 // Do not rewrite the group. The pattern already exceeds `MAX_PATTERN_BYTES`, and
                 // repeatedly inserting text before long groups could take quadratic time.

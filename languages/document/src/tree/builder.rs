@@ -54,7 +54,8 @@ struct OpenCollection {
     index: usize,
     children: u32,
     anchor: usize,
-    /// Index of the first anchor that can be defined inside this collection.
+    /// The length of `TreeBuilder::anchors` when this collection was opened. YAML anchors inside
+    /// the collection have this index or higher.
     first_anchor: usize,
     /// Whether the map has a `<<` merge key, which is expanded when the map ends.
     has_merge_key: bool,
@@ -89,7 +90,8 @@ pub(super) struct TreeBuilder<'l> {
 impl<'l> TreeBuilder<'l> {
     /// Creates a builder for a document of `text_bytes` bytes.
     pub(super) fn new(limits: &'l Limits, text_bytes: usize) -> Result<Self, SyntaxError> {
-        // Apart from aliases, the scalars never need more space than the document itself.
+        // Reserve `text_bytes` for the text of all scalars. That text cannot be longer than the
+        // document, unless YAML aliases repeat parts of it.
         let mut tree = Tree::default();
         check_budget(budget::spend_bytes(text_bytes), Position::default())?;
         check_memory(text_bytes, limits, Position::default())?;
@@ -347,7 +349,8 @@ impl<'l> TreeBuilder<'l> {
         }
     }
 
-    /// Records an error after which keys can no longer be told apart from values.
+    /// Records an error and marks the tree as malformed. Use this if the error makes it impossible
+    /// to distinguish a map's keys from its values.
     pub(super) fn add_structural_error(&mut self, position: Position, message: String) {
         self.tree.is_malformed = true;
         self.add_error(position, message);
@@ -496,8 +499,9 @@ impl<'l> TreeBuilder<'l> {
     }
 }
 
-/// Appends the entry ranges of the map, or list of maps, at index `value` to `merged`. Earlier
-/// entries take precedence for duplicate keys.
+/// Collects the entries that a YAML `<<` key merges in. `content[value]` is the key's value: a map
+/// or a list of maps. Appends the node range of each entry to `merged`. For duplicate keys, earlier
+/// entries take precedence.
 fn merge_sources(
     content: &[Node],
     value: usize,

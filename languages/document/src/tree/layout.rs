@@ -10,10 +10,11 @@ use anneal_definition::{Limits, Position};
 /// A run of characters inserted into the source.
 #[derive(Clone, Copy, Debug)]
 struct Insertion {
-    /// Line of the insertion in the adjusted source.
+    /// The line on which spaces or quotes were inserted, counted in the rewritten YAML text.
     line: u32,
     column: u32,
-    /// Total number of characters inserted in this line, including this insertion.
+    /// Running total of the padding characters added to this line, up to and including this
+    /// insertion.
     total_in_line: u32,
 }
 

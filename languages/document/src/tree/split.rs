@@ -1,5 +1,6 @@
-//! Finds the entries of a top-level section without building a tree. The scanners check no syntax,
-//! and give up on unusual layouts.
+//! Splits a top-level section of a document, such as `resources`, into the source text of its
+//! entries without fully parsing the document. The scanners do not validate syntax, and return
+//! `None` for unusual formatting.
 
 mod json;
 mod yaml;
@@ -16,8 +17,8 @@ const MAX_SECTIONS: usize = 64;
 /// Memory is reserved from the budget in batches of this many entries, instead of for each entry.
 const ENTRIES_PER_GRANT: usize = 1024;
 
-/// Splits the top-level map `section` into its entries. The `unrelated` sections are left out of
-/// [`SourceLayout::shared`].
+/// Splits the top-level map named `section` into the source text of its entries. The other
+/// top-level sections go into [`SourceLayout::shared`], except for those named in `unrelated`.
 pub fn split<'t>(
     text: &'t str,
     section: &str,
@@ -36,9 +37,12 @@ pub fn split<'t>(
     };
     if text.trim_ascii_start().starts_with('{') {
         json::scan(&mut builder, section)?;
-        // A small document that fails to parse as JSON is retried as YAML, which reads some scalars
-        // differently. Prevent that retry for the document and for any excerpt of its entries: pad
-        // the excerpts of a large document, and require a small document to be valid JSON.
+        // The caller later parses an excerpt: the document with some entries removed. The excerpt
+        // must be parsed by the same rules as the whole document. However, small invalid JSON is
+        // retried as YAML, which reads some scalars differently.
+        //
+        // Rule out that retry. For a large document, pad excerpts beyond the retry's size limit.
+        // For a small document, require valid JSON.
         if text.len() > MAX_FLOW_STYLE_BYTES {
             builder.layout.min_excerpt_bytes = MAX_FLOW_STYLE_BYTES + 1;
         } else {
@@ -46,8 +50,9 @@ pub fn split<'t>(
         }
     } else {
         yaml::scan(&mut builder, section)?;
-        // Omitted entries are replaced with blank lines. Start the gap with a comment, because a
-        // preceding `|+` block scalar would otherwise absorb those lines.
+        // Entries that need no parsing are later replaced with blank lines. A preceding `|+` block
+        // scalar would include those lines in its value. Start each gap with `#` to end such a
+        // scalar.
         builder.layout.gap_marker = "#";
     }
     builder.finish(section, unrelated)
@@ -98,8 +103,9 @@ impl<'t> LayoutBuilder<'t, '_> {
 
     fn finish(mut self, section: &str, unrelated: &[&str]) -> Option<SourceLayout<'t>> {
         let end = self.sections.iter().find(|it| it.0 == section)?.1.end;
-        // Always parse the last entry. The end of any other entry is confirmed by the next key, but
-        // no key follows the last entry.
+        // Never omit the section's last entry from parsing. For other entries, the following key
+        // confirms that the scanner found the entry's true end. The last entry has no such
+        // confirmation.
         let last = self.layout.entries.last_mut()?;
         last.text = &self.text[self.entry_start..end];
         last.is_required = true;

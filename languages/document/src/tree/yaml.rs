@@ -31,8 +31,8 @@ const BRACKET_ERRORS: [&str; 8] = [
     "while parsing a flow sequence, expected ',' or ']'",
 ];
 
-/// Maps parser errors to messages that explain their likely cause. Errors caused only by layout
-/// have already been fixed by a retry.
+/// Maps YAML parser errors to messages that explain their likely cause. The messages need not cover
+/// layouts that PyYAML accepts, because such documents are adjusted and parsed again first.
 const ERROR_EXPLANATIONS: [(&[&str], &str); 9] = [
     (
         &[
@@ -141,7 +141,8 @@ fn diagnose(text: &str, failure: YamlError, limits: &Limits) -> SyntaxError {
 /// A parse error, with hints about its likely cause.
 struct YamlError {
     error: SyntaxError,
-    /// Whether adjusting the layout may fix the error.
+    /// Whether the error may be caused by indentation or quoting that PyYAML accepts but this
+    /// parser rejects. If so, parsing an adjusted copy of the text may succeed.
     maybe_layout: bool,
     /// Whether an earlier unclosed bracket may have caused the error.
     maybe_unclosed_bracket: bool,
@@ -296,7 +297,8 @@ impl<'a> YamlReader<'a> {
     fn strip_added_newline<'t>(&self, text: &'t str, style: ScalarStyle, span: &Span) -> &'t str {
         let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
         let is_last = self.unterminated_len == Some(span.end.index());
-        // The last line belongs to the scalar only if it reaches the scalar's indentation.
+        // Strip the newline only if the document's last line is part of the scalar. A last line
+        // that is shorter than the scalar's indentation is not.
         if is_block && is_last && span.end.col() >= span.start.col().max(1) {
             text.strip_suffix('\n').unwrap_or(text)
         } else {

@@ -119,7 +119,9 @@ impl Operation {
     }
 }
 
-/// Encodes an attribute as its name, an index as null, and a splat as a list.
+/// Encodes an access chain such as `.a[i][*].b` as a list. An attribute becomes its name, and a
+/// splat becomes a nested list. An index becomes null, because its key is stored as a separate
+/// operand.
 fn encode_hops(hops: &[Hop]) -> Plain {
     let encoded = hops.iter().map(|hop| match hop {
         Hop::Attribute(name) => text(name),

@@ -17,7 +17,8 @@ use anneal_hcl_value::{Constraint, Marks, Name, Type, Value, json};
 
 pub(crate) use self::impure::FixedEffects;
 
-/// Maximum nesting of stored `for` expressions, so that a set of levels fits in a `u64`.
+/// Maximum nesting depth of `for` expressions that are evaluated during the apply. The evaluator
+/// tracks enclosing loops in a `u64`, with one bit per level.
 pub(crate) const MAX_LEVELS: usize = 64;
 
 /// An empty span for syntax nodes that are rebuilt from compiled expressions, which record no
@@ -34,10 +35,12 @@ pub(crate) enum Operation {
         level: usize,
         is_key: bool,
     },
-    /// An expression that fails for all values. `try` or an untaken branch may hide the error.
+    /// An expression that always fails with this message when evaluated. This is not a compile
+    /// error, because the expression may be inside `try` or in an untaken branch.
     Failure(String),
     Tuple,
-    /// The operands alternate between keys and values.
+    /// An object literal such as `{ a = x, b = y }`. The operands are `[key, value, key, value,
+    /// ...]`.
     Object,
     Template,
     TemplateJoin,
@@ -51,8 +54,9 @@ pub(crate) enum Operation {
     Unary(UnaryOp),
     Binary(BinaryOp),
     Conditional,
-    /// The operands are the collection, the condition, the value and, for an object, the key.
-    /// The level is the number of enclosing `For` operations.
+    /// A `for` expression. Its operands are, in order: the collection, the `if` condition, the
+    /// value expression and, if the result is an object, the key expression. `level` is the number
+    /// of enclosing `for` expressions.
     For {
         level: usize,
         group: bool,
@@ -69,7 +73,8 @@ pub(crate) enum Operation {
 /// The reason why a value cannot be stored in a compiled resource or output.
 #[derive(Clone, Debug)]
 pub(crate) enum Obstacle {
-    /// The value needs a later plan, for the given reason.
+    /// The value cannot be computed until other changes are applied and the configuration is
+    /// planned again. The string explains why.
     Deferred(String),
     /// The value is ephemeral or write-only, and so must never be stored. The string describes the
     /// unsupported usage for the error message.
@@ -123,8 +128,9 @@ impl AttributeRef {
         })
     }
 
-    /// Returns the stored attributes that are needed to restore the typed value: the attribute
-    /// itself, and also `$types` if the attribute's type is dynamic.
+    /// Returns the resource attributes that must be read to evaluate this reference. Attribute
+    /// values are stored without types. If the schema does not fix the type, the result therefore
+    /// also includes `$types`, which records the actual type.
     pub(crate) fn references(&self) -> impl Iterator<Item = Reference> {
         let types = self.ty.has_dynamic().then_some(body::TYPES_ATTRIBUTE);
         types

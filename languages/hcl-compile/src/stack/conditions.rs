@@ -1,5 +1,7 @@
-//! Compiles the conditions that depend on managed resources to auxiliary resources, which fail
-//! during the apply if a condition is false. The plan has already checked all other conditions.
+//! Compiles preconditions, postconditions and validations that depend on managed resources.
+//!
+//! Such conditions are checked during the apply by generated resources, which fail if a condition
+//! is false. The plan has already checked all other conditions.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -40,7 +42,8 @@ static BUILTIN: LazyLock<ProviderInstance> = LazyLock::new(|| ProviderInstance {
     key: InstanceKey::None,
 });
 
-/// Returns whether a resource was added by the compiler, and so has no address and no object.
+/// Returns whether `name` belongs to a helper resource that the compiler generated, such as
+/// `a.b:precondition`. A helper has no Terraform address, and manages no real object.
 pub fn is_auxiliary(name: &str) -> bool {
     owner(name).is_some()
 }
@@ -132,11 +135,11 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    /// Makes each of `candidates` wait for `check` if the candidate may use the value that `check`
-    /// validates.
+    /// Adds `check`, a generated resource that validates a value, to the `depends_on` of each
+    /// candidate that may use that value.
     ///
-    /// A candidate is assumed to use the value if the candidate already depends on every block that
-    /// `check` reads. Those blocks thus precede the candidate, so the new edge cannot form a cycle.
+    /// A candidate qualifies if it already depends on every block that `check` reads. Those blocks
+    /// run before the candidate anyway, so the new dependency cannot form a cycle.
     fn guard<'i>(
         &self,
         check: &CompiledResource,
@@ -182,8 +185,8 @@ impl<'a> Compiler<'a> {
                 continue;
             }
             let message = evaluate(&condition.error_message)?.convert(&Type::String.into());
-            // Use the error message only if the condition fails. While the condition holds,
-            // evaluating the message may itself be an error.
+            // Compile the message as `passed ? "" : message`. The `error_message` expression may be
+            // invalid when the condition is true, and that must not fail the check.
             let message = Term::conditional(passed.clone(), Value::string("").into(), message);
             let check =
                 Term::object([("passed".into(), passed), ("message".into(), message)].into());
@@ -195,8 +198,9 @@ impl<'a> Compiler<'a> {
         Ok(checks)
     }
 
-    /// Returns whether the plan has a check with an unknown result for an address that ends in
-    /// `label`. If so, a condition of that object may not have been verified yet.
+    /// Returns whether the plan may have left a condition of the block `label` unchecked because of
+    /// unknown values. `label` is matched against the end of each address, so blocks of the same
+    /// name in other modules also count.
     fn is_undecided(&self, label: &str) -> bool {
         let mut results = self.plan.checks.iter();
         results.any(|it| it.address.ends_with(label) && it.status() == CheckStatus::Unknown)
@@ -255,7 +259,9 @@ fn needed_names(resource: &CompiledResource) -> impl Iterator<Item = &str> {
     resource.definition.iter().flat_map(dependency_names)
 }
 
-/// Makes the dependents of each instance wait for its postconditions, and sorts `depends_on`.
+/// Postconditions of a resource `X` are checked by a generated resource, `X:postcondition`. Adds
+/// that resource to the `depends_on` of everything that depends on `X`. Also sorts and deduplicates
+/// every `depends_on` list.
 pub(super) fn await_postconditions(resources: &mut BTreeMap<String, CompiledResource>) {
     let checked = resources
         .keys()

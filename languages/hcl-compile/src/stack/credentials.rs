@@ -24,11 +24,13 @@ const CREDENTIAL_WORDS: [&str; 13] = [
     "username",
 ];
 
-/// Parts of the names of credentials that select an account. These arguments are not renewed before
-/// a call, so that the apply uses the same account as the reviewed plan.
+/// A provider argument whose name contains any of these words selects the cloud account. Other
+/// credentials from data sources are read again before a provider call. These arguments are not, so
+/// that the apply uses the same account as the reviewed plan.
 const ACCOUNT_WORDS: [&str; 2] = ["assume_role", "profile"];
 
-/// Endings of the names of arguments that hold metadata for objects, under keys that users choose.
+/// Name suffixes of provider arguments that hold user-defined metadata, such as `default_tags`.
+/// Users choose the keys, so a key that looks like a credential is not renewed as a credential.
 const METADATA_SUFFIXES: [&str; 2] = ["labels", "tags"];
 
 pub(super) fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
@@ -69,7 +71,9 @@ pub(super) struct LateParts<'a> {
 }
 
 impl LateParts<'_> {
-    /// Returns `value` with null in place of the parts that cannot be stored.
+    /// Returns `value` with its unknown and ephemeral parts replaced by null, because those parts
+    /// cannot be stored. Records their paths in `self.found`, along with the paths of credentials
+    /// that come from data sources.
     pub(super) fn remove(&mut self, value: &Value, is_sensitive: bool) -> Value {
         let is_storable = value.is_wholly_known() && !value.deep_marks().ephemeral;
         // Treat a set as a single value, because a path cannot reliably identify its elements.

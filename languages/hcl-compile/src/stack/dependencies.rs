@@ -1,5 +1,5 @@
-//! Computes each instance's `depends_on`: the dependencies that the references in its body do not
-//! already imply.
+//! Computes the `depends_on` list of each compiled resource. A reference to another resource
+//! already implies a dependency, so the list holds only the remaining dependencies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,20 +24,21 @@ const MAX_DIRECT_EDGES: usize = 10_000;
 pub(super) struct Dependencies<'a> {
     config: &'a Config,
     plan: &'a Plan,
-    /// The instances of each block that have a definition, sorted by their module instance.
+    /// For each block, the instances that are compiled into stack resources, sorted by module
+    /// instance.
     instances: BTreeMap<ConfigResource, Vec<&'a InstanceAddress>>,
     blocks_by_name: BTreeMap<String, ConfigResource>,
     /// The names of the barriers created so far, by `(block, module instance)`. A barrier is a
     /// generated resource that waits for all instances of the block within that module instance.
     barrier_names: BTreeMap<(&'a ConfigResource, ModuleInstance), String>,
-    /// The names of the instances that each barrier waits for.
+    /// Maps each barrier's name to the names of the instances that it waits for. A barrier is a
+    /// generated resource that lets dependents wait for many instances through a single edge.
     pub(super) barriers: BTreeMap<String, Vec<String>>,
-    /// The blocks whose dependency edges in one module instance are affected by other module
-    /// instances.
+    /// The blocks whose `depends_on` cannot be computed for one module instance in isolation.
     ///
-    /// If two blocks have too many instances for direct edges, their edges go through a generated
-    /// barrier resource. A block in this set either uses a barrier, or could need a barrier if its
-    /// instance count in other module instances changes.
+    /// When two blocks have too many instances for direct edges, the edges go through a generated
+    /// barrier resource. That decision counts the instances in all module instances. This set holds
+    /// the blocks that use a barrier, or could need one if other module instances change.
     pub(super) coupled: BTreeSet<ConfigResource>,
 }
 
@@ -69,12 +70,16 @@ impl<'a> Dependencies<'a> {
         self.blocks_by_name.get(name)
     }
 
-    /// Returns the names of the instances that `address` must wait for, besides `references`.
+    /// Computes the `depends_on` list of the instance at `address`. Omits the instances in
+    /// `references`, because a reference already implies a dependency.
     ///
-    /// If the body references some instances of a block, only those are awaited, unless
-    /// `depends_on` names the block. For any other dependency, all instances within the closest
-    /// common module instance are awaited. With `is_late`, the second rule always applies, because
-    /// `references` lacks the references in late inputs such as write-only arguments.
+    /// By default, depending on a block means waiting for all its instances within the closest
+    /// common module instance. If `references` names specific instances of the block, the other
+    /// instances are not awaited.
+    ///
+    /// That shortcut is disabled if the user's `depends_on` names the block, or if `is_late` is
+    /// set. `is_late` means that `references` is incomplete, because some inputs, such as
+    /// write-only arguments, are not stored.
     pub(super) fn unreferenced(
         &mut self,
         address: &InstanceAddress,
@@ -144,10 +149,11 @@ impl<'a> Dependencies<'a> {
             self.coupled.insert(own.clone());
             return vec![name.clone()];
         }
-        // Include a digest of the awaited instances in the barrier's name, so that removing an
-        // instance creates a new barrier instead of updating the old barrier. The old barrier then
-        // preserves the deletion order: first its dependents, then the barrier, then the removed
-        // instance.
+        // Create a barrier: a generated resource that waits for all the instances. Its name
+        // includes a hash of the instance names, so removing an instance creates a new barrier.
+        //
+        // Updating the old barrier instead would lose its edge to the removed instance. That edge
+        // orders the deletions: first the dependents, then the old barrier, then the instance.
         let mut members = names();
         members.sort_unstable();
         let digest = Sha256::digest(members.join("\n"));

@@ -75,7 +75,8 @@ impl Digests {
         digest
     }
 
-    /// Returns the digest of a term, or `None` if the term cannot be stored in a body.
+    /// Hashes a partially evaluated expression. Returns `None` if the expression contains a
+    /// `Kind::Blocked` part, which cannot be stored in a resource definition.
     pub(super) fn term(&mut self, term: &Term) -> Option<Digest> {
         if let Some((digest, _)) = self.terms.get(&term.identity()) {
             return Some(*digest);

@@ -1,5 +1,5 @@
-//! Decides which planned instances are compiled into resources of the stack, and which data sources
-//! are instead replaced by the constant values that the plan read.
+//! Selects the planned instances that become resources of the stack. A data source that is not
+//! selected is inlined: references to it become the constant values that the plan read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;

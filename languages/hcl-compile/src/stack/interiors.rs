@@ -17,9 +17,11 @@ use super::hashing::{Digest, Digests, Fields};
 use super::{Compiler, is_auxiliary};
 
 impl Compiler<'_> {
-    /// For each module instance, hashes the inputs of its `Interior`, the part that an incremental
-    /// plan can skip. An instance gets no digest if those inputs are unknown, or if other interiors
-    /// affect its dependency edges.
+    /// Computes a digest per module instance, so that a later incremental plan can detect changes.
+    /// The digest covers the inputs of the module's `Interior`, the part that such a plan can skip.
+    ///
+    /// An instance gets no digest if those inputs are unknown, or if its dependencies are affected
+    /// by other interiors.
     pub(super) fn interior_digests(
         &self,
         resources: &[CompiledResource],
@@ -56,7 +58,8 @@ struct InteriorHasher<'c, 'a> {
     awaited: BTreeMap<(&'a ConfigResource, ModuleInstance), Digest>,
 }
 
-/// The properties that all instances of a module share.
+/// The digest and dependencies of a module. These are the same for all instances of the module, so
+/// they are computed only once.
 struct HashedModule<'a> {
     node: &'a ModuleNode,
     digest: Digest,
@@ -82,7 +85,8 @@ impl<'a> InteriorHasher<'_, 'a> {
                 fields.list([&moved.from, &moved.to]);
             }
         }
-        // Hash the condition checks of all modules, because a definition may depend on any of them.
+        // Conditions are checked by generated resources. A resource in any module may depend on
+        // those checks, so include them all in the stack-wide digest.
         let is_condition = |name: &str| is_auxiliary(name) && !name.ends_with(BARRIER);
         for condition in resources.iter().filter(|it| is_condition(&it.name)) {
             let needed = condition.definition.iter().flat_map(dependency_names);
@@ -157,9 +161,9 @@ impl<'a> InteriorHasher<'_, 'a> {
         Some(fields.finish())
     }
 
-    /// Adds to the hash `fields` the instances outside of the module's `Interior` that may appear
-    /// in the `depends_on` lists of its resources. `Dependencies::unreferenced` computes those
-    /// lists.
+    /// Hashes into `fields` the external resource instances that the module's skippable resources
+    /// (its `Interior`) may depend on. Those instances can appear in the `depends_on` lists that
+    /// `Dependencies::unreferenced` computes, so changing them must change the digest.
     fn add_awaited(
         &mut self,
         fields: &mut Fields,

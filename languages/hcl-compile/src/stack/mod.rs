@@ -1,5 +1,5 @@
-//! Assembles a stack's resource definitions, its outputs and its head, which records the language
-//! and the source files.
+//! Compiles a plan into a stack: resource definitions, outputs, and stack-wide metadata (`Head`)
+//! such as the language and the source files.
 
 mod conditions;
 mod credentials;
@@ -50,7 +50,7 @@ pub struct CompileOptions {
     pub plugins: BTreeMap<ProviderAddress, Json>,
     /// The absolute directory in which plugins and provisioners run.
     pub directory: String,
-    /// The host to which every resource is pinned.
+    /// If set, the provider calls for every resource of the stack must run on this host.
     pub host: Option<String>,
     /// The text of the dependency lock file.
     pub lock_file: Option<String>,
@@ -71,19 +71,21 @@ pub struct CompileOptions {
 #[derive(Clone, Debug, PartialEq)]
 pub struct Compilation {
     pub compiled: Compiled,
-    /// The declared resources that keep their stored definitions, because they are deferred or not
-    /// targeted.
+    /// The names of existing resources that carry over unchanged from the previous revision,
+    /// because they are postponed to a later plan or excluded by `-target`.
     pub retained: BTreeSet<String>,
-    /// The planned blocks that cannot be compiled until more values are known, including their
-    /// dependents, with the reason. The caller must remove their changes from the plan.
+    /// Maps each block that must wait for a later plan to the reason. Such a block was planned, but
+    /// needs more known values to be compiled, or depends on another such block. The caller must
+    /// remove the changes of these blocks from the plan.
     pub deferred: BTreeMap<ConfigResource, String>,
     /// The planned outputs that cannot be compiled until more values are known.
     pub deferred_outputs: BTreeSet<String>,
-    /// For each module instance in [`Plan::interiors`], a digest of the inputs of the part that an
-    /// incremental plan can skip. Includes the instances that this plan skipped.
+    /// Digests with which incremental plans detect unchanged modules. Has entries for the module
+    /// instances in [`Plan::interiors`], including those that this plan skipped. Each digest covers
+    /// the inputs of the blocks that such a plan can skip.
     ///
-    /// If the digest, the plugins and the stored objects are all unchanged, that part of the module
-    /// has the same arguments and compiles to the same resource definitions.
+    /// If the digest, the plugins and the stored objects are all unchanged, those blocks have the
+    /// same arguments and compile to the same resource definitions.
     pub interiors: BTreeMap<ModuleInstance, [u8; 32]>,
 }
 
@@ -110,8 +112,8 @@ pub fn compile(
     })
 }
 
-/// Returns a declaration without resources or outputs, whose parameters hold the current
-/// credentials for the deletions of a destroy plan.
+/// Compiles a destroy plan to a stack without resources or outputs. The stack's parameters still
+/// hold the current provider credentials, which are needed to delete the objects.
 ///
 /// # Errors
 ///
@@ -144,8 +146,9 @@ fn compile_stack(
     let mut retained = compiler.retained();
     retained.retain(|name| !moved.contains_key(name));
     if !retained.is_empty() {
-        // A retained resource keeps its old `depends_on` list, which may name any existing barrier
-        // (a generated resource that waits for all instances of a block). Keep all barriers too.
+        // Resources that this plan does not cover keep their old definitions, including
+        // `depends_on`. Those lists may name barriers: generated resources that wait for all
+        // instances of a block. Keep every existing barrier, so that the names stay valid.
         retained.extend(
             options
                 .declared
@@ -177,8 +180,9 @@ struct Compiler<'a> {
     plan: &'a Plan,
     options: &'a CompileOptions,
     symbolic: Symbolic<'a>,
-    /// A second evaluator, created on first use, for provisioners that use ephemeral values. Unlike
-    /// the main evaluator, this evaluator compiles such values to placeholders.
+    /// A second evaluator, created on first use, for provisioners that use ephemeral values. Such
+    /// values must not be stored, so this evaluator replaces them with placeholders that are filled
+    /// in during the apply.
     late: OnceCell<Symbolic<'a>>,
     dependencies: Dependencies<'a>,
     providers: ProviderConfigs<'a>,
@@ -218,7 +222,8 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    /// Compiles the instances, except those of the blocks that turn out to be deferred.
+    /// Compiles `instances` to stack resources, keyed by name. If an instance needs a value that
+    /// only a later plan can provide, all instances of its block are left out.
     fn instances(
         &mut self,
         instances: &[Instance<'a>],
@@ -272,8 +277,9 @@ impl<'a> Compiler<'a> {
     }
 
     fn retained(&self) -> BTreeSet<String> {
-        // Map the old address of each moved object to its new address. If the block at the new
-        // address is deferred to a later plan, the resource is retained under its old address.
+        // For a moved object, the new address determines whether this plan applies to the object,
+        // so map old addresses to new addresses. If the new address is left for a later plan, the
+        // resource stays in the stack under its old name.
         let changes = self.plan.resources.iter();
         let targets: BTreeMap<_, _> = changes
             .filter_map(|it| Some((it.previous_address.as_ref()?, &it.address)))
@@ -281,9 +287,9 @@ impl<'a> Compiler<'a> {
         let is_retained = |name: &&String| {
             let address =
                 InstanceAddress::from_resource_name(conditions::owner(name).unwrap_or(name));
-            // Exclude the generated resources that check a variable or an output. For those,
-            // `address` is parsed from a name such as `var.x`, and does not belong to any resource
-            // block.
+            // A generated check for a variable or output has a name based on `var.x` or `output.x`.
+            // Such a name parses as a resource address although no such resource exists. Never
+            // retain these checks.
             let is_value = |it: &InstanceAddress| {
                 is_auxiliary(name) && matches!(&*it.resource.type_name, "var" | "output")
             };

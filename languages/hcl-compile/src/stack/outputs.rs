@@ -16,10 +16,11 @@ use crate::operation::Obstacle;
 type Encoded = (Vec<u8>, BTreeSet<Reference>);
 
 impl Compiler<'_> {
-    /// Returns the outputs, and the names of the planned outputs that need a later plan.
+    /// Compiles the root module's outputs. Also returns the names of the outputs that cannot be
+    /// compiled until a later plan.
     ///
-    /// An output that cannot be compiled yet keeps its stored body, as long as the resources that
-    /// the body reads are still compiled or retained.
+    /// Such an output keeps its definition from the previous revision, provided that all resources
+    /// that the definition reads remain in the stack.
     pub(super) fn outputs(
         &self,
         is_compiled: &dyn Fn(&str) -> bool,
@@ -63,8 +64,9 @@ impl Compiler<'_> {
         Ok((outputs, deferred))
     }
 
-    /// Compiles an output. The whole value is encoded as a call of the internal `hcl` function,
-    /// even if constant, because plain data would lose the type that the next plan needs.
+    /// Compiles an output to its stored form. The next plan needs the output's HCL type, which
+    /// plain JSON would lose. Even a constant is therefore stored as an expression: a call of the
+    /// internal `hcl` function.
     fn output(&self, output: &Output) -> Result<Encoded, Obstacle> {
         let site = self.symbolic.site(&ModuleInstance::root())?;
         let term = self

@@ -1,9 +1,12 @@
-//! Splits each provider configuration into a public part, stored in the body of each resource, and
-//! a hidden part, stored in a hidden stack parameter.
+//! Splits each provider configuration into a public and a hidden part for storage.
 //!
-//! The hidden part holds credentials and the arguments that come from resources or data sources.
-//! That part is not fingerprinted, so a new token changes no definition. Ephemeral values are not
-//! stored at all. Only their paths are recorded, for evaluation just before a provider call.
+//! The public part is stored in every resource that uses the provider. The hidden part is stored in
+//! a hidden stack parameter. That part holds credentials, and arguments computed from resources or
+//! data sources. Change detection ignores the hidden part, so rotating a token changes no resource
+//! definition.
+//!
+//! Ephemeral values are never stored. Only their paths are recorded, so that they can be evaluated
+//! just before a provider call.
 
 use std::collections::BTreeMap;
 
@@ -26,8 +29,8 @@ use crate::late::{LATE_KEY, LateProvider};
 use crate::operation::Obstacle;
 use crate::symbolic::{Effects, Symbolic, not_planned};
 
-/// Number of digest bytes in the name of the hidden parameter that holds a provider's credentials.
-/// The digest covers the provider's public arguments.
+/// A provider's credentials are stored in a hidden parameter, whose name ends in a hash of the
+/// provider's non-secret arguments. The hash is truncated to this many bytes.
 const DIGEST_BYTES: usize = 8;
 
 pub(super) struct ProviderConfigs<'a> {
@@ -65,8 +68,9 @@ impl<'a> ProviderConfigs<'a> {
         }
     }
 
-    /// Returns the `provider` field for a resource body, and adds the hidden parameter to which
-    /// that field refers.
+    /// Encodes a provider's configuration as the `provider` field of a stored resource. The field
+    /// contains the non-secret arguments. The secrets go into a hidden stack parameter, which the
+    /// field refers to by name.
     pub(super) fn encode(&mut self, provider: &'a ProviderInstance) -> Result<String, Obstacle> {
         if let Some(encoded) = self.encoded.get(provider) {
             return Ok(encoded.clone());
@@ -141,8 +145,8 @@ impl<'a> ProviderConfigs<'a> {
                     public.insert(name.to_string(), to_plain(constant));
                     continue;
                 }
-                // Use the compiler's value instead of the planned value, in which the results of
-                // `timestamp`, `uuid` and `bcrypt` are unknown.
+                // Prefer `constant` to `planned`. The plan leaves the results of `timestamp`,
+                // `uuid` and `bcrypt` unknown, whereas the compiler has evaluated them.
                 Some(constant) => constant.clone(),
                 None => {
                     let mut parts = LateParts {

@@ -42,7 +42,8 @@ const UNSUPPORTED_CONNECTION_ARGUMENTS: [&str; 8] = [
     "proxy_user_password",
 ];
 
-/// Arguments that are masked even if the configuration does not mark them.
+/// The `connection` block arguments that are always treated as secrets, even if their values are
+/// not marked sensitive.
 const CREDENTIALS: [&str; 4] = [
     "bastion_password",
     "bastion_private_key",
@@ -110,8 +111,9 @@ fn text(text: &str) -> Term {
     Value::string(text).into()
 }
 
-/// Returns the value of `self` in a provisioner. An attribute that contains a secret is marked
-/// sensitive as a whole, which matches how the engine reports attributes to other resources.
+/// Returns the value of `self` in a provisioner. If any part of an attribute is secret, the whole
+/// attribute is marked sensitive. The same rule applies when other resources read the attribute
+/// during the apply.
 fn own_object(instance: &Instance<'_>) -> Term {
     let estimate = instance.term.estimate().map_children(|step, attribute| {
         let planned = instance.planned.child(&step);
@@ -172,7 +174,8 @@ fn stored_block(arguments: Arguments, own_name: &str) -> Result<Term, Obstacle> 
 /// `Term` that references the attribute.
 type Leaves = BTreeMap<(String, String), Term>;
 
-/// Returns the attributes that `term` reads, and the marks of all its parts and operands.
+/// Walks all subexpressions of `term`. Returns the resource attributes that they read, and the
+/// union of their marks, such as sensitive.
 fn inspect(term: &Term) -> (Leaves, Marks) {
     let (mut leaves, mut marks) = (Leaves::new(), Marks::NONE);
     // Terms are identified by memory address. Holding each visited term prevents address reuse.
@@ -207,9 +210,9 @@ fn input(reference: &Reference, leaves: &Leaves) -> Term {
             ("sensitive", Value::bool(true)),
         ]));
     }
-    // `leaves` has every attribute that the expression reads explicitly. A missing key must be the
-    // implicit `$types` attribute, which holds the actual types of dynamically typed attributes, so
-    // create a reference to that attribute.
+    // Only the `$types` attribute can be missing from `leaves`, because the expression reads that
+    // attribute implicitly. `$types` holds the actual types of a resource's dynamically typed
+    // attributes. Build the reference here.
     let value = leaves.get(&key).cloned().unwrap_or_else(|| {
         let types = AttributeRef {
             resource: key.0.as_str().into(),

@@ -59,8 +59,9 @@ impl<'a> Compiler<'a> {
         Ok(std::iter::once(resource).chain(conditions).collect())
     }
 
-    /// Encodes a definition without `depends_on`. `reserved` holds the optional entries of the
-    /// `$terraform` property.
+    /// Builds the stored definition of a resource from its arguments, `members`. Does not fill in
+    /// `depends_on`. `reserved` holds extra entries for `$terraform`, the property in which Anneal
+    /// stores its own metadata.
     pub(super) fn definition(
         &mut self,
         type_name: Arc<str>,

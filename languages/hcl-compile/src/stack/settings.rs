@@ -18,8 +18,9 @@ pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
             true => ReplacementPolicy::CreateFirst,
             false => ReplacementPolicy::DeleteFirst,
         },
-        // `prevent_destroy` is enforced at plan time, because removing the block must lift the
-        // protection. These two settings additionally stop drift repair from replacing the object.
+        // The planner enforces `prevent_destroy`, because the protection must end when the block is
+        // removed from the configuration. Automatic drift repair could still replace the object, so
+        // these two settings forbid that.
         stateful: block.lifecycle.prevent_destroy.then_some(true),
         allow_destructive_repair: block.lifecycle.prevent_destroy.then_some(false),
         ignore_changes: match &block.lifecycle.ignore_changes {

@@ -32,9 +32,11 @@ pub(crate) struct Effects<'a> {
 }
 
 impl<'a> Symbolic<'a> {
-    /// Evaluates `term` with the planned attribute values. If the result is not wholly known,
-    /// returns a term that defers the block to a later plan. `user` names the construct that needs
-    /// the value, for the deferral's reason.
+    /// Evaluates `term` at compile time, taking resource attributes from the plan.
+    ///
+    /// If part of the result is unknown, returns a marker that postpones the enclosing block to a
+    /// later plan. The message for that postponement mentions `user`, the construct that needed the
+    /// value.
     pub(super) fn planned(&self, site: &Site<'a>, term: &Term, user: &str) -> Outcome {
         if term.known().is_some() {
             return Ok(term.clone());
@@ -159,8 +161,8 @@ impl<'a> Symbolic<'a> {
         arguments: Vec<Term>,
     ) -> Outcome {
         if name != "timestamp" {
-            // Unroll any enclosing `for` expression, so that each iteration gets different random
-            // bytes.
+            // Random values are generated at compile time, and each loop iteration needs its own
+            // value. Inside a `for` expression, request that the loop be unrolled first.
             if site.level > 0 {
                 return Err(Interruption::NeedsElements);
             }

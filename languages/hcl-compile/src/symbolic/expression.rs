@@ -1,4 +1,5 @@
-//! Translates each form of expression to an operation on terms.
+//! Converts HCL syntax trees to `Term`s: partially evaluated expressions in which resource
+//! attributes remain as references.
 
 use std::collections::BTreeMap;
 

@@ -84,11 +84,12 @@ fn collect_known(rows: &[Row], shape: Shape) -> Option<Term> {
     Some(result.marked(marks))
 }
 
-/// Builds the result of an unrolled loop in which some conditions or keys are unknown.
+/// Builds the result of an unrolled `for` expression when some `if` conditions or keys are not
+/// known until the apply.
 ///
-/// Each row becomes a list that is empty if the row's condition is false, and the lists are
-/// concatenated during the apply. The result thus references only the attributes that the rows use,
-/// not the whole collection.
+/// Each iteration (`Row`) becomes a list with one element, or with none if its condition is false.
+/// The lists are concatenated during the apply. This way, the result depends only on the attributes
+/// that the iterations use, not on the whole collection.
 fn collect_pending(rows: Vec<Row>, shape: Shape, level: usize) -> Term {
     let lists = rows.into_iter().map(|mut row| {
         if let Some(key) = row.key.take() {

@@ -36,8 +36,9 @@ pub(crate) enum Interruption {
     /// The expression uses this variable, local or other symbol, which has not been evaluated yet.
     /// `Symbolic::run` evaluates the symbol and then retries the expression.
     Needs(Box<(ModuleInstance, Symbol)>),
-    /// The body of a `for` expression needs concrete elements, so the loop cannot be left for the
-    /// apply. The innermost such loop must be unrolled, using the planned value of its collection.
+    /// The body of a `for` expression must be evaluated at compile time, but the loop variables
+    /// have no values yet. The innermost loop that was left for the apply must be unrolled instead,
+    /// over the planned value of its collection.
     NeedsElements,
 }
 
@@ -61,7 +62,8 @@ pub(crate) struct Site<'a> {
     for_each: Option<&'a Expr>,
     /// Iteration variables, innermost last.
     bindings: Vec<(Name, Term)>,
-    /// Number of enclosing `for` expressions that are stored instead of unrolled.
+    /// Number of enclosing `for` expressions that will be evaluated during the apply. Loops that
+    /// are unrolled at compile time do not count.
     level: usize,
     /// The position of each enclosing loop iteration and template call. Hashed into random values,
     /// so that `uuid()` returns a different result in each iteration.
@@ -109,8 +111,9 @@ pub(crate) struct Symbolic<'a> {
     /// Counts the calls that draw random bytes. An expression that makes such a call must not be
     /// cached in `shared`, because each instance needs its own result.
     random_calls: Cell<usize>,
-    /// Whether ephemeral values are allowed. If so, each becomes a placeholder that is filled in at
-    /// run time. Otherwise, each becomes an `Obstacle`.
+    /// Whether ephemeral values compile to placeholders that are filled in during the apply. If
+    /// false, an expression that uses an ephemeral value cannot be stored, and yields an
+    /// `Obstacle`.
     has_late_inputs: bool,
 }
 
@@ -177,8 +180,9 @@ impl<'a> Symbolic<'a> {
                 },
             };
             match interruption {
-                // No cycle check is needed: a planned configuration has no cycles, and the
-                // evaluation budget bounds this loop in any case.
+                // Queue the missing value for evaluation. This cannot loop forever: planning has
+                // already rejected reference cycles, and the evaluation budget also limits the
+                // iterations.
                 Interruption::Needs(name) => waiting.push(*name),
                 Interruption::Error(error) => return Err(*error),
                 Interruption::NeedsElements => return Err(not_planned(&"for")),

@@ -91,9 +91,9 @@ impl<'a> Symbolic<'a> {
         Ok((term, 1))
     }
 
-    /// Returns a placeholder for an ephemeral resource, variable or output. In a provisioner, the
-    /// placeholder is filled in at run time. Elsewhere, the placeholder is a value that cannot be
-    /// stored.
+    /// Compiles a reference to an ephemeral resource, variable or output, whose value must never be
+    /// stored. For a provisioner, returns a placeholder that is filled in when the provisioner
+    /// runs. Otherwise, returns a term that is rejected if the compiler tries to store it.
     fn ephemeral(&self, site: &Site<'a>, address: &ResourceAddress) -> Term {
         if !self.has_late_inputs {
             return Term::blocked(Obstacle::EPHEMERAL);
@@ -229,8 +229,8 @@ impl<'a> Symbolic<'a> {
         let variable = site.node.module.variables.get(name);
         let variable = variable.ok_or_else(|| not_planned(name))?;
         Ok(match variable.ephemeral {
-            // Pass no value, because the plan does not record the root module's ephemeral
-            // variables.
+            // The plan does not record the values of ephemeral root variables, so `hide` gets
+            // `None`.
             true if site.module.is_root() => self.hide(site, "var", name, None),
             true => self.hide(
                 site,

@@ -93,8 +93,9 @@ impl Term {
             Some(false) if result.is_open() => (otherwise, then),
             _ => return result,
         };
-        // Drop the untaken arm only if that arm cannot change the result's type during the apply.
-        // The type of a conditional is unified from both arms.
+        // The condition is known, so the result could be simplified to the chosen arm. However,
+        // both arms determine the type of a conditional. Simplify only if the other arm cannot
+        // change that type during the apply.
         let is_settled = !(chosen.0.is_untyped || other.0.is_untyped)
             || *chosen.estimate().ty() == Type::String
             || other.is_failure()

@@ -1,4 +1,5 @@
-//! Converts terms part by part, so that a list of references stays a list of references.
+//! Type conversion of partially evaluated expressions (`Term`). Collections are converted element
+//! by element, so that each reference in a list remains individually accessible.
 
 use anneal_hcl_value::{Constraint, Step, Type, Value};
 
@@ -37,8 +38,8 @@ impl Term {
         match default.filter(|default| !default.is_null()) {
             Some(default) if self.estimate().is_null() => default.clone().into(),
             Some(default) if self.is_open() && !self.estimate().is_definitely_not_null() => {
-                // If the default has a different type than the value, the result's type is not
-                // known yet.
+                // Whether `self` is null is not known until the apply, so either `self` or
+                // `default` may be the result. If their types differ, the result's type is unknown.
                 let estimate = match default.ty() == self.estimate().ty() {
                     true => self.estimate().clone(),
                     false => Value::dynamic().with_marks(self.estimate().marks()),
@@ -50,10 +51,12 @@ impl Term {
         }
     }
 
-    /// Converts `self` to the type of `estimate`, and adds the marks of `estimate`.
+    /// Converts `self` to the type of `estimate`, and marks the result sensitive if `estimate` is
+    /// sensitive.
     ///
-    /// Used when an operation simplifies to an operand, such as an arm of a conditional. `estimate`
-    /// is the operation's result as far as known at compile time.
+    /// Used when an expression is simplified to one of its operands, such as `true ? a : b` to `a`.
+    /// The operand must then take the type of the whole expression. `estimate` is that expression's
+    /// value, as far as known at compile time.
     pub(super) fn fit(self, estimate: &Value) -> Self {
         match estimate.is_wholly_known() {
             true => estimate.clone().into(),

@@ -29,8 +29,9 @@ impl Term {
             ("ephemeralasnull", [value]) if is_ephemeral(value) => {
                 return Value::null(Type::Dynamic).into();
             }
-            // Defer the call. `flatten` would treat a marked value of unknown type as a single
-            // element, although that value may turn out to be a list.
+            // An element's type is still unknown, so the element may turn out to be a list. If the
+            // element has a mark such as sensitive, `flatten` would wrongly treat it as a single
+            // value. Leave the call for the apply.
             ("flatten", [list]) if has_untyped_element(list) => {
                 return Self::deferred(Operation::call(name), arguments);
             }

@@ -1,8 +1,9 @@
-//! Terms: partly known values that may depend on the attributes of resources.
+//! Defines `Term`, a partially evaluated expression that may depend on resource attributes.
 //!
-//! Each term has an *estimate*, which is the value that the HCL evaluator computes when all
-//! resource attributes are unknown. Types, marks and errors come from the estimate. This module
-//! therefore only tracks which part of an operand ends up in which part of a result.
+//! Each term carries an *estimate*: the result of running the ordinary HCL evaluator with all
+//! resource attributes unknown. The estimate supplies the term's type, marks and errors. This
+//! module only tracks where each part of a result comes from, for example that `[a.id, b.id][0]` is
+//! `a.id`.
 
 mod access;
 mod conversion;
@@ -42,9 +43,9 @@ pub(crate) enum Kind {
     Mapping(BTreeMap<Name, Term>),
     /// An operation to perform during the apply.
     Pending(Operation, Vec<Term>),
-    /// A value that cannot be stored, such as an ephemeral value. Intermediate results may hold
-    /// such a value. Compilation is affected only if the value is part of a compiled resource or
-    /// output.
+    /// A value that cannot be stored, such as an ephemeral value. This is not an error by itself,
+    /// because the enclosing expression may discard the value. The obstacle takes effect only if
+    /// the value ends up in a compiled resource or output.
     Blocked(Obstacle),
 }
 
@@ -54,7 +55,7 @@ pub(crate) fn as_key(value: &Value) -> Option<Name> {
 }
 
 impl From<Value> for Term {
-    /// The value must be wholly known.
+    /// Creates a constant term. `value` must not contain unknown values.
     fn from(value: Value) -> Self {
         Self::new(Kind::Known, value)
     }
@@ -149,8 +150,9 @@ impl Term {
         Self::composite(Kind::Mapping(attributes), estimate)
     }
 
-    /// Applies an operation to the operands as a whole, without tracking their parts. If the
-    /// operands' estimates already determine the outcome, returns a constant or a failure.
+    /// Creates the term for `operation` applied to `operands`. Returns a constant or a failure if
+    /// the outcome is already known at compile time. Otherwise, the operation is left for the apply
+    /// with all its operands, and is not simplified.
     pub(crate) fn apply(operation: Operation, operands: Vec<Self>) -> Self {
         let mut machine = Machine::default();
         let exprs = operands
@@ -245,13 +247,14 @@ impl Term {
         }
     }
 
-    /// Returns the parts in iteration order, or `None` unless [`Self::has_parts`].
+    /// Returns the elements or attribute values in iteration order. Returns `None` if they are not
+    /// individually available at compile time (see [`Self::has_parts`]).
     pub(crate) fn parts(&self) -> Option<Vec<Self>> {
         let steps = self.has_parts().then(|| self.estimate().steps())?;
         steps.map(|(step, _)| self.part(&step)).collect()
     }
 
-    /// Adds the sensitive mark if `marks` has it.
+    /// Marks the term as sensitive if `marks.sensitive` is set. Other marks are ignored.
     pub(crate) fn marked(self, marks: Marks) -> Self {
         if !marks.sensitive || self.estimate().marks().sensitive || self.is_failure() {
             return self;

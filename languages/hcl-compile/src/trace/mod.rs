@@ -1,7 +1,8 @@
-//! Evaluates a configuration against existing objects, and reports the origin of each value.
+//! Traces where each value in a configuration comes from, such as a constant or another resource's
+//! attribute. Expressions are evaluated against the objects in an existing state.
 //!
-//! Unlike a plan, a trace tolerates a configuration that is incomplete or differs from the state. A
-//! missing variable or object fails only the arguments that need it.
+//! Unlike planning, tracing tolerates a configuration that is incomplete or differs from the state.
+//! If a variable or object is missing, only the arguments that use it fail.
 
 mod origin;
 
@@ -41,7 +42,8 @@ pub struct ExistingObject {
     pub name: Option<Arc<str>>,
 }
 
-/// Evaluates the blocks of a configuration.
+/// Evaluates a configuration against existing objects, and reports where each value comes from,
+/// such as a constant or another resource's attribute.
 pub struct Tracer<'a> {
     context: Context<'a>,
     symbolic: Symbolic<'a>,
@@ -49,7 +51,8 @@ pub struct Tracer<'a> {
     objects: BTreeMap<Arc<str>, &'a Value>,
 }
 
-/// Calls `job` with a tracer in which the resources and data sources are `objects`.
+/// Builds a `Tracer` for the configuration, and passes it to `job`. References to resources and
+/// data sources resolve to the values in `objects`.
 pub fn trace<T>(
     context: Context<'_>,
     inputs: &InputValues,
@@ -138,7 +141,8 @@ impl<'a> Tracer<'a> {
         }
     }
 
-    /// Returns the write-only arguments that may be set. Their values are never available.
+    /// Returns an error entry for each write-only argument in `body`, because write-only values
+    /// cannot be traced. Skips arguments that are known to be null.
     fn write_only(&self, site: &Site<'a>, body: &Body, schema: &Block) -> TracedArguments {
         let mut arguments = body.content(|_| None, &mut Vec::new()).attributes;
         arguments.retain(|argument| {
@@ -185,8 +189,9 @@ impl ExistingObject {
         let Some(name) = &self.name else {
             return self.value.clone().into();
         };
-        // Record which attributes are not null. Modules often write `var.x != null ? var.x : ...`,
-        // and the condition must be decidable to trace the result back to the attribute.
+        // Treat the attribute values as unknown, but remember which are not null. Modules often
+        // write `var.x != null ? var.x : ...`. The result can be traced back to the attribute only
+        // if that condition can be evaluated.
         let estimate = self.value.map_children(|_, attribute| {
             let unknown = match attribute.is_null() {
                 true => Value::unknown(attribute.ty().clone()),
@@ -211,8 +216,9 @@ fn member_names(body: &Body) -> impl Iterator<Item = Name> {
     arguments.map(|it| it.name.name).chain(blocks)
 }
 
-/// Builds a minimal `Plan` for the evaluator to read. Instance keys come from the existing objects
-/// where possible, because those keys reflect the configuration that was actually applied.
+/// Determines the instances of modules and resources for a trace, and records them in a minimal
+/// `Plan` for the evaluator. Where possible, instance keys are taken from the existing objects,
+/// because those reflect the configuration that was actually applied.
 struct Expansion<'a> {
     context: Context<'a>,
     plan: Plan,

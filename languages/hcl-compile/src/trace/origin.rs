@@ -34,7 +34,7 @@ pub enum Origin {
     Text(Vec<Traced>),
     /// A tuple or an object, with its parts in iteration order.
     Parts(Vec<Traced>),
-    /// A value that is computed from the named objects in a way that no other variant describes.
+    /// Any other computed value. Holds the names of the objects that the computation reads.
     Computed(BTreeSet<Arc<str>>),
 }
 
@@ -152,8 +152,9 @@ impl Tracer<'_> {
         }
     }
 
-    /// Evaluates a term and determines its origin. An origin that is more precise than
-    /// [`Origin::Computed`] is used only if it reproduces the value that the evaluator computed.
+    /// Evaluates `term`, and determines where its value comes from. As a cross-check, the value is
+    /// rebuilt from the derived origin. If the two values differ, falls back to the generic
+    /// [`Origin::Computed`].
     pub(super) fn traced(&self, term: &Term) -> Result<Traced, String> {
         budget::spend(1).map_err(|exhausted| exhausted.to_string())?;
         let computed = self.computed(term)?;
@@ -163,9 +164,9 @@ impl Tracer<'_> {
         };
         Ok(match self.explain(term).filter(agrees) {
             Some(precise) if matches!(precise.origin, Origin::Parts(_)) => {
-                // The evaluator marks a whole set as sensitive if any element is sensitive. Prefer
-                // the more precise marks of the traced elements, and mark the whole value only if
-                // they have none.
+                // `marks` can be too coarse: the evaluator marks a whole set as sensitive if a
+                // single element is sensitive. If `precise` already has marks, keep only those.
+                // Otherwise, apply `marks` to the whole value.
                 let is_explained = precise.value.contains_marks();
                 precise.marked(if is_explained { Marks::NONE } else { marks })
             }
@@ -282,9 +283,9 @@ fn call(name: &str, arguments: &[Traced]) -> Option<Traced> {
             let values = values.iter().cloned().chain([literal("")]);
             Traced::text(texts.zip(values).flat_map(<[_; 2]>::from).collect())
         }
-        // Rewrite the call as a concatenation of JSON fragments and references. The referenced
-        // values are then inserted without JSON escaping, which is safe for identifiers. Skip the
-        // rewrite if a secret is referenced, because a future password may need escaping.
+        // Express the result as literal JSON text with references in between, so that the
+        // references remain traceable. Referenced values are then inserted without JSON escaping.
+        // That is safe for identifiers but not for passwords, so give up if a reference is secret.
         ("jsonencode", [only]) => {
             let mut pieces = Vec::new();
             json_pieces(only, &mut pieces)?;

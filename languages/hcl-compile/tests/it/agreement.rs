@@ -48,7 +48,8 @@ impl Lookup for Planned<'_> {
     }
 }
 
-/// The scalars and unknown parts of a value by JSON pointer, with whether each is masked.
+/// A value flattened for comparison. Maps the JSON pointer of each leaf to `(value, is_masked)`,
+/// where `value` is `None` if unknown.
 type Leaves = BTreeMap<String, (Option<Json>, bool)>;
 
 fn expected_leaves(value: &Value, pointer: &str, masked: bool, into: &mut Leaves) {
@@ -178,7 +179,8 @@ fn differences(setup: &Setup, plan: &Plan) -> Vec<String> {
     found
 }
 
-/// Checks a configuration before and after its apply, and that the apply changes no definition.
+/// Plans and compiles the configuration twice: before and after an apply. Asserts that the compiled
+/// values match the plan each time, and that both compilations are identical.
 fn check(setup: &Setup) {
     let plans = [State::default(), setup.apply()].map(|state| setup.plan(&state));
     for plan in &plans {
@@ -224,7 +226,7 @@ const OPERANDS: [&str; 9] = [
     "[{ x = fake_server.a[0].id }, { x = \"c\" }]",
 ];
 
-/// Expressions in which `@` stands for an operand.
+/// Templates for generating test expressions. Each `@` is replaced by another expression.
 const CONTEXTS: [&str; 33] = [
     "@",
     "(@)[1]",

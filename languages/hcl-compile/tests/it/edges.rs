@@ -1,5 +1,6 @@
-//! Tests that the number of references grows linearly with the number of instances, and that
-//! dependencies without a reference are preserved.
+//! Tests the dependency edges between compiled resources. The number of references must grow only
+//! linearly with the number of instances. Dependencies that are not expressed by a reference, such
+//! as `depends_on`, must not be lost.
 
 use anneal_definition::{Budget, Limits, order::dependency_names};
 

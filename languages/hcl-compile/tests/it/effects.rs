@@ -62,7 +62,8 @@ terraform {
 resource "fake_server" "a" { name = "known" }
 "#;
 
-/// Compiles `b`, whose name is `expr`, and its dependent `c`.
+/// Compiles a configuration in which resource `b` has `name = <expr>`, and resource `c` depends on
+/// `b`.
 fn compile_name(expr: &str, state: &State) -> Compilation {
     let setup = Setup::new(&format!(
         r#"{BASE}

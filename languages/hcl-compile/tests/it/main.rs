@@ -22,7 +22,7 @@ use serde_json::{Value as Json, json};
 
 use crate::harness::Setup;
 
-/// Reports the members of a JSON object as the attributes of every resource.
+/// A fake `Lookup` in which every resource has the same attributes: the fields of this JSON object.
 struct Attributes(Json);
 
 impl Lookup for Attributes {

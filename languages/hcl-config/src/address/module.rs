@@ -41,7 +41,7 @@ impl ModulePath {
         self.0.join(".")
     }
 
-    /// Returns the instance that has no key at any level.
+    /// Converts the path to an instance address without instance keys, such as `module.a.module.b`.
     pub fn unkeyed_instance(&self) -> ModuleInstance {
         let step = |name: &Name| ModuleStep {
             name: name.clone(),

@@ -26,7 +26,9 @@ impl ProviderAddress {
         Self::new(BUILTIN_HOST, BUILTIN_NAMESPACE, "terraform")
     }
 
-    /// Returns the provider of a local name that has no `source` in `required_providers`.
+    /// Returns the default provider address for a name that has no `source` in
+    /// `required_providers`. For example, `aws` gives `hashicorp/aws`, and `terraform` gives the
+    /// built-in provider.
     pub fn implied(local_name: &str) -> Self {
         match local_name {
             "terraform" => Self::builtin(),

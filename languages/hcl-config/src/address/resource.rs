@@ -48,7 +48,8 @@ impl ResourceAddress {
         }
     }
 
-    /// Returns the local name of the provider that applies without a `provider` argument.
+    /// Returns the provider name that the resource type implies, such as `aws` for `aws_vpc`.
+    /// Applies if the resource has no `provider` argument.
     pub fn implied_provider(&self) -> &str {
         self.type_name.split('_').next().unwrap_or_default()
     }

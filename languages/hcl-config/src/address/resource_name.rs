@@ -19,7 +19,8 @@ use percent_encoding::percent_decode_str;
 use super::{InstanceAddress, InstanceKey, ModuleStep, ResourceAddress, ResourceMode};
 
 impl InstanceAddress {
-    /// Returns the durable name of the instance in a stack.
+    /// Converts this Terraform address to the name under which the resource is stored in an Anneal
+    /// stack.
     pub fn to_resource_name(&self) -> String {
         let mut name = String::new();
         for step in self.module.steps() {

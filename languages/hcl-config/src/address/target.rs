@@ -7,10 +7,12 @@ use super::{
     ResourceAddress,
 };
 
-/// The argument of `-target`, or an endpoint of a `moved` or `removed` block.
+/// The address of a module or resource, as written in `-target`, or in the `from` or `to` argument
+/// of a `moved` or `removed` block.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Target {
-    /// A module instance, or all instances of a call if the last step has no key.
+    /// A module instance, such as `module.a[0]`. Without a final key, as in `module.a`, the address
+    /// covers all instances of that `module` block.
     Module(ModuleInstance),
     /// All instances of a resource.
     Resource(AbsResource),
@@ -70,7 +72,8 @@ impl Target {
         }
     }
 
-    /// Returns whether the target can select a whole instance of the module.
+    /// Returns whether the target is the module at `path` or an ancestor of that module, ignoring
+    /// instance keys.
     pub fn may_contain_module(&self, path: &ModulePath) -> bool {
         matches!(self, Self::Module(target) if path.starts_with(&target.path()))
     }

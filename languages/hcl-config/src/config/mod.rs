@@ -18,7 +18,8 @@ pub struct Config {
     pub(crate) modules: BTreeMap<ModulePath, ModuleNode>,
 }
 
-/// A module at its place in the tree.
+/// A node of the module tree: the root module, or the module that a particular `module` block
+/// calls. Several nodes can share the same `Module`.
 #[derive(Clone, Debug)]
 pub struct ModuleNode {
     pub path: ModulePath,

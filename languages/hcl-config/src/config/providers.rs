@@ -16,10 +16,12 @@ pub struct ResolvedProvider<'a> {
     /// The `provider` block that defines the configuration at `address`. `None` if no block exists
     /// and the root module's implicit empty configuration applies.
     pub block: Option<&'a ProviderConfig>,
-    /// Set if a module call passes a provider instance, as in `providers = { aws =
-    /// aws.by_region[each.key] }`. Holds the key expression and the path of the called module. The
-    /// key is evaluated in the calling module, with the call's `each` or `count`. A key in the
-    /// resolved reference itself is not included.
+    /// Set if a `module` block passes this provider with an instance key, as in `providers = { aws
+    /// = aws.by_region[each.key] }`. Holds the key expression (`each.key`) and the path of the
+    /// called module.
+    ///
+    /// The key is evaluated in the calling module, with the `each` or `count` of the `module`
+    /// block. This field never holds a key written directly in the reference being resolved.
     pub passed_key: Option<(&'a Expr, ModulePath)>,
 }
 

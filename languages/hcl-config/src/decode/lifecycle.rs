@@ -28,7 +28,8 @@ const OTHER_ROOTS: [&str; 9] = [
 ];
 
 impl Decoder {
-    /// Returns the settings and the `enabled` argument.
+    /// Decodes a `lifecycle` block. The `enabled` argument is returned separately, because like
+    /// `count`, that argument determines the resource's instances.
     pub(super) fn lifecycle(
         &mut self,
         block: &Block,

@@ -74,7 +74,8 @@ impl Decoder {
         base_rest.overridden_by(&rest).concat(&lifecycle)
     }
 
-    /// Separates the `lifecycle` blocks, which unlike other nested blocks merge by argument.
+    /// Returns the `lifecycle` blocks of `body`, and the rest of `body`. An override file replaces
+    /// other nested blocks entirely, but merges `lifecycle` blocks argument by argument.
     fn split_lifecycle(&mut self, body: &Body) -> (Vec<Block>, Body) {
         let (content, rest) = body.decode_partial(&[], &[("lifecycle", 0)], &mut self.diagnostics);
         (content.blocks, rest)

@@ -8,7 +8,8 @@ use super::Decoder;
 use crate::address::{LocalProvider, Segment, push_key};
 use crate::module::ProviderRef;
 
-/// Splits a reference whose keys may be expressions. Returns `None` for any other expression.
+/// Splits a reference into names with optional index expressions. For example, `a.b[each.key]`
+/// gives `a` without an index and `b` with `each.key`. Returns `None` if `expr` is not a reference.
 pub(super) fn segments(expr: &Expr) -> Option<Vec<Segment<Expr>>> {
     let expr = expr.to_static().ok()?;
     let (base, accessors) = match expr.kind() {

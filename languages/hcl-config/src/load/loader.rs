@@ -10,18 +10,22 @@ use crate::decode::select_files;
 /// Supplies the files of modules. Directories are relative to the root module, which is `.`.
 /// Errors need no span.
 pub trait ModuleLoader {
-    /// Returns the files of a directory that [`select_files`] chooses, in that order. Each source
-    /// is named by its path from the root module. Not called again after a success.
+    /// Reads the configuration files in `directory`, filtered and ordered by [`select_files`]. Each
+    /// `Source` must be named by its path relative to the root module. A directory that was read
+    /// successfully is not requested again.
     fn read(&mut self, directory: &str) -> Result<Vec<Source>, Diagnostic>;
 
-    /// Makes a module available whose source is not a local path.
+    /// Installs a module whose `source` is not a local path, such as a registry or Git module.
+    /// Returns the location of the module's files.
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic>;
 
-    /// Receives the directory of each call whose source is a local path.
+    /// Notifies the loader that a `module` block has a local `source`, such as `./m`, and of the
+    /// directory that the source resolves to.
     fn record_local(&mut self, _request: &ModuleRequest<'_>, _directory: &str) {}
 
-    /// Returns the secret for a root variable that no source sets, in the format of `TF_VAR_name`.
-    /// The variable becomes sensitive.
+    /// Looks up a secret to use as the value of a root variable that is otherwise unset. The text
+    /// is parsed like the value of a `TF_VAR_name` environment variable. The variable becomes
+    /// sensitive.
     fn secret(&self, _variable: &str) -> Option<&str> {
         None
     }
@@ -39,11 +43,13 @@ pub struct ModuleRequest<'a> {
 #[derive(Clone, Debug)]
 pub struct ModuleLocation {
     pub directory: String,
-    /// The root of the download: `directory` or an ancestor. Local sources cannot leave it.
+    /// The root directory of the downloaded package, which is `directory` or one of its ancestors.
+    /// A relative module source such as `../x` must not point outside this directory.
     pub package: String,
 }
 
-/// Serves modules from files in memory. A source that is not local names a directory directly.
+/// A `ModuleLoader` for in-memory files. Remote modules are not downloaded: their `source` string
+/// is used as the name of an in-memory directory.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryLoader {
     /// The files of each directory, by name.

@@ -37,10 +37,11 @@ pub struct Loaded {
     pub inputs: InputValues,
 }
 
-/// Loads the root module and every module that it calls. Returns `None` if there are errors.
+/// Loads the root module and every module that it calls. Returns `None` on errors.
 ///
-/// `sources` are in ascending precedence. Module sources may use the variables, `host`'s files and
-/// the name of the `workspace`.
+/// `sources` supply the root variables, and later entries override earlier entries. The `source`
+/// argument of a `module` block may use those variables, files from `host`, and the `workspace`
+/// name.
 pub fn load(
     loader: &mut dyn ModuleLoader,
     sources: &[InputSource],
@@ -143,8 +144,11 @@ impl Builder<'_> {
         Ok(module)
     }
 
-    /// Adds a module and its descendants. `package` is the downloaded directory that contains the
-    /// module. Fails only at a limit, and records all other errors.
+    /// Adds a module to the tree, and recursively loads the modules that it calls. `package` is the
+    /// root of the download that contains the module, if any.
+    ///
+    /// Returns an error only if the tree exceeds a limit. Other errors are added to
+    /// `self.diagnostics`.
     fn add(
         &mut self,
         node: ModuleNode,
@@ -194,7 +198,8 @@ impl Builder<'_> {
             .at(&call.span))
     }
 
-    /// Returns the called module and its package, or `None` if the module has errors.
+    /// Loads the module that the `module` block `call` refers to. Also returns the root directory
+    /// of the download that contains the module, if any. Returns `None` if the module has errors.
     fn child(
         &mut self,
         parent: &ModuleNode,

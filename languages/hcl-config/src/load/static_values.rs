@@ -94,7 +94,8 @@ impl<'a> StaticValues<'a> {
         }
     }
 
-    /// Evaluates an expression of the current module. A root variable without a value is unknown.
+    /// Evaluates `expr` in the module that is currently being loaded. Unset root variables evaluate
+    /// to unknown. `usage` describes the expression in error messages.
     pub(super) fn evaluate(&mut self, expr: &Expr, usage: &str) -> Result<Value, Diagnostic> {
         let level = self.modules.len() - 1;
         // Each entry is `(symbol, is_ready)`. A symbol is popped twice: first to push its

@@ -43,7 +43,8 @@ pub struct Module {
     /// The `backend` or `cloud` block. Anneal stores no state in the backend, and uses the block
     /// only to match `terraform_remote_state` data sources to this stack.
     pub backend: Option<Block>,
-    /// The header of the state `encryption` block, which Anneal ignores.
+    /// The source location of the `encryption` block, if any. The block configures state encryption
+    /// in OpenTofu, and Anneal ignores it.
     pub encryption: Option<Span>,
 }
 
@@ -56,13 +57,15 @@ impl Module {
         }
     }
 
-    /// Returns whether `configuration_aliases` lists the configuration.
+    /// Returns whether callers of this module must pass the provider configuration `local`, because
+    /// `configuration_aliases` lists that configuration.
     pub fn requires_alias(&self, local: &LocalProvider) -> bool {
         let required = self.required_providers.get(&local.name);
         required.is_some_and(|required| required.configuration_aliases.contains(local))
     }
 
-    /// Returns the name of a provider in this module, which defaults to the provider's type.
+    /// Returns the name under which this module's `required_providers` declares `provider`. If
+    /// undeclared, returns the last part of the address, such as `aws` for `hashicorp/aws`.
     pub fn local_name(&self, provider: &ProviderAddress) -> Name {
         let mut required = self.required_providers.iter();
         let declared = required.find(|(_, required)| required.address == *provider);
@@ -104,7 +107,8 @@ pub struct Condition {
 #[derive(Clone, Debug)]
 pub struct Check {
     pub name: Name,
-    /// The nested data source, which is in [`Module::resources`].
+    /// The address of the `data` block inside this `check` block, if any. The data source itself is
+    /// stored in [`Module::resources`].
     pub data: Option<ResourceAddress>,
     pub assertions: Vec<Condition>,
     pub span: Span,

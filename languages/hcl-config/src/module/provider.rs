@@ -10,7 +10,8 @@ use crate::version::VersionConstraints;
 pub struct RequiredProvider {
     pub address: ProviderAddress,
     pub version: VersionConstraints,
-    /// The configurations that the calling module must pass.
+    /// The provider configurations, such as `aws.west`, that a caller must pass in the `providers`
+    /// argument of its `module` block.
     pub configuration_aliases: Vec<LocalProvider>,
     pub span: Span,
 }
@@ -48,7 +49,8 @@ pub struct ProviderMeta {
 #[derive(Clone, Debug)]
 pub struct ProviderRef {
     pub local: LocalProvider,
-    /// Selects an instance of a configuration with `for_each`.
+    /// The index expression in a reference such as `aws.by_region[each.key]`. Selects an instance
+    /// of a `provider` block that has `for_each`.
     pub key: Option<Expr>,
     pub span: Span,
 }

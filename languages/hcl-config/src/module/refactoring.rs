@@ -5,7 +5,8 @@ use anneal_hcl_syntax::{Expr, Span};
 use super::{ProviderRef, Provisioner};
 use crate::address::{ConfigResource, Name, ResourceAddress, Target};
 
-/// A `moved` block. The endpoints are both modules, or both resources of the same mode.
+/// A `moved` block. `from` and `to` are either both modules or both resources. Resources must have
+/// the same mode, such as managed or data.
 #[derive(Clone, Debug)]
 pub struct Moved {
     pub from: Target,
@@ -26,7 +27,8 @@ pub struct Import {
 /// The address of a managed resource instance whose keys are expressions.
 #[derive(Clone, Debug)]
 pub struct ImportTarget {
-    /// The name and key of each module call.
+    /// The module part of the address, as a name and an optional key expression for each
+    /// `module.NAME[KEY]` segment.
     pub module: Vec<(Name, Option<Expr>)>,
     pub resource: ResourceAddress,
     pub key: Option<Expr>,
@@ -47,7 +49,8 @@ impl ImportTarget {
 pub struct Removed {
     /// A module or a managed resource, without instance keys.
     pub from: Target,
-    /// `lifecycle.destroy`. If false, which is the default, the objects are only forgotten.
+    /// The value of `lifecycle.destroy`. If false (the default), the objects are removed from the
+    /// state but not deleted.
     pub destroy: bool,
     pub provisioners: Vec<Provisioner>,
     pub span: Span,

@@ -31,7 +31,8 @@ impl Resource {
     }
 }
 
-/// A `lifecycle` block. Its `enabled` argument is a [`Repetition`].
+/// A `lifecycle` block, except for its `enabled` argument. Like `count` and `for_each`, `enabled`
+/// is stored as a [`Repetition`].
 #[derive(Clone, Debug, Default)]
 pub struct Lifecycle {
     pub create_before_destroy: bool,

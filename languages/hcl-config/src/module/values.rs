@@ -33,7 +33,7 @@ impl Variable {
         }
     }
 
-    /// Returns the marks that every value of the variable receives.
+    /// Returns the variable's `sensitive` and `ephemeral` flags, as marks to attach to its value.
     pub fn marks(&self) -> Marks {
         Marks {
             sensitive: self.sensitive,

@@ -67,8 +67,9 @@ impl Evaluator<'_> {
 
     /// Applies a chain of attribute accesses, indexes and splats to `value`.
     ///
-    /// `errors` is the error count from before `value` was computed. If an error has occurred since
-    /// then, a splat yields an unknown value without being evaluated.
+    /// `errors` is `self.error_count` from before `value` was evaluated. A higher count means that
+    /// `value` or an earlier accessor has failed. Splats are then skipped, and yield an unknown
+    /// value.
     fn apply(&mut self, mut value: Value, accessors: &[Accessor], errors: usize) -> Evaluation {
         for Accessor { kind, span } in accessors {
             budget::spend(1)?;

@@ -30,7 +30,8 @@ impl<'a> Callee<'a> {
     }
 }
 
-/// The arguments of a call: expressions, followed by the elements of an expanded last argument.
+/// The arguments of a function call. In `f(a, b, list...)`, `written` holds the expressions `a` and
+/// `b`, and `expanded` holds the elements of `list`.
 struct Arguments<'a> {
     written: &'a [Expr],
     expanded: Vec<Value>,
@@ -76,7 +77,8 @@ impl Evaluator<'_> {
         callee
     }
 
-    /// Expands a last argument with `...`. Returns `None` if that argument is unknown or invalid.
+    /// Collects a call's arguments. In `f(a, list...)`, evaluates `list` and spreads its elements
+    /// into separate arguments. Returns `None` if `list` is unknown or invalid.
     fn expand<'c>(&mut self, call: &'c Call) -> Evaluation<Option<Arguments<'c>>> {
         let Some((last, written)) = call.args.split_last().filter(|_| call.expand_last) else {
             let (written, expanded) = (&call.args[..], Vec::new());

@@ -7,7 +7,8 @@ use anneal_hcl_value::{MAX_SIZE, Marks, Name, Type, Value};
 
 use super::{Evaluation, Evaluator, convert_required, within_limits};
 
-/// Estimated memory for an element of the result, excluding the parts of the element.
+/// Estimated memory for each element that a `for` expression produces, excluding values nested
+/// inside the element.
 const BYTES_PER_ELEMENT: usize = 128;
 
 const CONDITION: &str = "the `if` condition";
@@ -19,7 +20,8 @@ struct Collected {
     groups: BTreeMap<Name, Vec<Value>>,
     size: usize,
     marks: Marks,
-    /// A key or a condition was unknown or invalid, so the shape of the result is unknown.
+    /// Whether the key or `if` condition of any iteration was unknown or invalid. If so, the
+    /// elements of the `for` expression's result cannot be determined.
     undecided: bool,
 }
 

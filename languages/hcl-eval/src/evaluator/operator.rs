@@ -8,7 +8,8 @@ use anneal_hcl_value::{Error, Type, Value, convert};
 use super::{Evaluation, Evaluator, Isolated};
 
 enum Operation {
-    /// `&&` or `||`, with the operand value that decides the result on its own.
+    /// `&&` or `||`. `decisive` is the operand value that short-circuits the operator: `false` for
+    /// `&&`, and `true` for `||`.
     Logical {
         decisive: bool,
     },
@@ -123,8 +124,8 @@ impl Evaluator<'_> {
                 return self.outcome(Some(Err(error)), Type::Bool, symbol, span);
             }
         };
-        // Treat null as false when checking whether a single operand decides the result. If both
-        // operands are known and neither decides the result, a null is an error.
+        // For short-circuiting, null counts as false: `null && x` is false. If both operands are
+        // known and neither short-circuits, as in `null || false`, a null operand is an error.
         let truth = |value: &Value| value.is_known().then(|| value.as_bool() == Some(true));
         let unknown = || Value::unknown_not_null(Type::Bool);
         let (value, error) = match values.each_ref().map(truth) {

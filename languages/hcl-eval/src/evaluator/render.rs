@@ -22,7 +22,8 @@ pub(super) enum TemplateSource {
 }
 
 impl TemplateSource {
-    /// Returns the signature, for use with [`Function::call_with`].
+    /// Returns the declaration of `templatefile` or `templatestring`. Its body is a stub: the
+    /// caller passes the real implementation to [`Function::call_with`].
     fn function(self) -> &'static Function {
         fn declare(name: &'static str, params: [Param; 2]) -> Function {
             Function::new(name, params, Type::Dynamic, |call| Ok(call.unknown())).nullable()
@@ -95,8 +96,10 @@ impl Evaluator<'_> {
         Ok(Value::dynamic())
     }
 
-    /// Parses and renders a template. `variables` is a copy of `original` with some marks removed.
-    /// If rendering fails, the marks of `original` are used to mask secrets in the error.
+    /// Parses the template in `source`, and renders it with `variables`.
+    ///
+    /// `original` holds the same variables with all their sensitivity marks. If rendering fails,
+    /// those marks are used to keep secrets out of the error message.
     fn render_source(
         &mut self,
         source: &Source,
@@ -112,8 +115,8 @@ impl Evaluator<'_> {
         };
         let mut rendered = self.in_template(&template, variables)?;
         if rendered.error.is_some() && original.contains_marks() {
-            // Render again with the marks restored on each variable, to get an error that masks
-            // exactly the sensitive values.
+            // The first attempt ran with some sensitive marks removed, so its error could reveal a
+            // secret. Render again with the marks restored, and report that error instead.
             let marked =
                 original.map_children(|_, value| value.clone().with_marks(original.marks()));
             let masked = self.in_template(&template, marked)?.error;

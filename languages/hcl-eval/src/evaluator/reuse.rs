@@ -9,7 +9,8 @@ use anneal_hcl_value::Value;
 use super::{Context, Evaluation, Evaluator};
 use crate::memo::Entry;
 
-/// Minimum [`Evaluator::work`] of a subexpression whose result is worth storing.
+/// A subexpression's result is cached only if evaluating it took at least this much work, as
+/// counted by [`Evaluator::work`].
 const MIN_WORK: usize = 64;
 
 /// Functions whose results must not be cached, because they can differ for the same arguments. The
@@ -26,7 +27,8 @@ const IMPURE: [&str; 5] = [
 /// example, `a.*.id` is a `Part` of `a.*.id[count.index]`.
 #[derive(Clone, Copy)]
 pub(super) struct Part<'a> {
-    /// The node that contains both `expr` and `accessors`.
+    /// The enclosing expression that holds both `expr` and `accessors`. For the part `a.*.id`, this
+    /// could be `a.*.id[count.index]`.
     pub(super) owner: &'a Expr,
     pub(super) expr: &'a Expr,
     pub(super) accessors: &'a [Accessor],

@@ -6,7 +6,8 @@ use anneal_hcl_value::{Marks, Refinement, Type, Value};
 
 use super::{Evaluation, Evaluator};
 
-/// Maximum size of the result of a template. Each local value can double the size of a string.
+/// Maximum size of a string that a template produces. Without a limit, a chain of locals such as `b
+/// = "${local.a}${local.a}"` would grow exponentially.
 const MAX_STRING_BYTES: usize = 64 << 20;
 
 /// Maximum size of the known prefix of an unknown string, as in OpenTofu.

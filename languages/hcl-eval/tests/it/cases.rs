@@ -58,8 +58,9 @@ impl Operands {
         Self(variables, Memo::default())
     }
 
-    /// Returns `VALUE | TYPE` as the console prints them. If the console hides a part of the value,
-    /// appends the result of inspecting the value with the expression in `probe.txt`.
+    /// Evaluates `expression`, and returns `VALUE | TYPE` in console notation. The console may
+    /// print a placeholder instead of a value, for example for a secret. In that case, a third
+    /// field holds the result of `probe.txt`, an expression that inspects the hidden value.
     pub(crate) fn describe(&self, expression: &str) -> String {
         let Some(value) = self.console(expression) else {
             return "error".to_owned();

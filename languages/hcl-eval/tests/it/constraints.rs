@@ -13,7 +13,8 @@ fn apply(operands: &Operands, constraint: &str, argument: &str) -> Option<String
     Some(text.split_whitespace().collect::<Vec<_>>().join(" "))
 }
 
-/// Each line has the type of a module's variable, the argument, and the variable's value and type.
+/// Each line of `constraints.jsonl` is a test case with three fields: a variable's type constraint,
+/// the value passed in, and OpenTofu's converted value with its type.
 #[test]
 fn variable_conversion_agrees_with_tofu() {
     let operands = Operands::load();

@@ -65,7 +65,8 @@ fn exponentially_shared_value_is_rejected() {
     assert!(error.summary.contains("parts"), "{error}");
 }
 
-/// Nests `form` around `X` as deeply as the parser allows.
+/// Substitutes `form` into its own `X` placeholder as many times as the parser allows. For example,
+/// `abs(X)` with `innermost` set to `1` gives `abs(abs(...abs(1)))`.
 fn deepest(form: &str, innermost: &str) -> String {
     let nest = |depth| (0..depth).fold(innermost.to_owned(), |inner, _| form.replace('X', &inner));
     let parses = |text: &String| parse_expression(&Source::new("", &**text)).is_ok();

@@ -3,7 +3,8 @@
 use crate::cases::Operands;
 use crate::console;
 
-/// Checks lines of the form `[EXPRESSION, ANSWER]`.
+/// Evaluates each recorded expression, and compares the result with OpenTofu's. Each line of
+/// `recorded` is a JSON array `[EXPRESSION, EXPECTED]`.
 fn replay(recorded: &str, minimum: usize) {
     let operands = Operands::load();
     let mut differences = Vec::new();

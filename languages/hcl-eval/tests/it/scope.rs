@@ -10,7 +10,8 @@ use anneal_hcl_value::{Marks, Value};
 
 use crate::{console_in, parse};
 
-/// Resolves every `TYPE.NAME` to the same instances, and has a provider function `echo`.
+/// A test `Scope` in which every resource reference (`TYPE.NAME`) evaluates to the same `Value`.
+/// Also defines a provider function, `echo`.
 struct Instances(Value, Memo);
 
 impl Instances {

@@ -138,7 +138,7 @@ fn coalesce_type(args: &[Value]) -> Result<Type> {
 }
 
 fn coalesce(call: &Call<'_>) -> Result<Value> {
-    // OpenTofu skips an argument that does not convert.
+    // Like OpenTofu, skip any argument that cannot be converted to the return type.
     for value in call
         .args
         .iter()

@@ -146,8 +146,9 @@ fn collect_leaves(list: &Value, leaves: &mut Vec<Value>, marks: &mut Marks) -> R
         if element.ty().is_sequence() && !element.is_null() {
             decided &= collect_leaves(element, leaves, marks)?;
         } else if element.is_unknown() && element.ty().is_dynamic() && !element.contains_marks() {
-            // An unknown value of unknown type may turn out to be a list, so the result's length is
-            // unknown. Marked values are exempt, because OpenTofu counts them as a single element.
+            // This element may turn out to be a list, so the flattened length is unknown. An
+            // element with marks, such as sensitive, takes the next branch instead, because
+            // OpenTofu always counts it as a single element.
             decided = false;
         } else {
             leaves.push(element.clone());

@@ -10,10 +10,11 @@ use crate::call::Call;
 use crate::error::{Error, Result};
 use crate::function::{Function, Param};
 
-/// Estimated bytes for each tuple of `setproduct`, and for each element of such a tuple.
+/// Estimated memory of the result of `setproduct`, as `(bytes per tuple, bytes per tuple element)`.
 const TUPLE_BYTES: (usize, usize) = (200, 40);
-/// An unknown result of `setproduct` gets length bounds only if the length of each argument, and
-/// the product of those lengths, are within these limits.
+/// If the result of `setproduct` is unknown, its maximum length can still be derived from the
+/// arguments. These constants limit the length of each argument and the product of the lengths.
+/// Beyond either limit, no length bound is recorded.
 const MAX_BOUNDED_FACTOR: usize = 1024;
 const MAX_BOUNDED_PRODUCT: usize = 2048;
 
@@ -64,7 +65,8 @@ fn converted_sets(call: &Call<'_>) -> Result<Vec<Value>> {
     sets.collect()
 }
 
-/// Fails if conversion has left the sets with different types, because an element type is dynamic.
+/// Fails unless all `sets` have the same type. Converting the arguments does not guarantee this if
+/// the target element type is `Type::Dynamic`.
 fn require_same_type(sets: &[Value]) -> Result<()> {
     match sets.iter().all(|set| set.ty() == sets[0].ty()) {
         true => Ok(()),
@@ -85,7 +87,8 @@ fn union(call: &Call<'_>) -> Result<Value> {
     )
 }
 
-/// Keeps the elements of the first set whose membership in every other set equals `is_member`.
+/// Computes a set intersection or difference. If `is_member` is true, keeps the elements of the
+/// first set that are in all other sets. Otherwise, keeps those that are in no other set.
 fn filter(call: &Call<'_>, is_member: bool) -> Result<Value> {
     let sets = converted_sets(call)?;
     if !sets.iter().all(Value::is_wholly_known) {

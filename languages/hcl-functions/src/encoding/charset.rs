@@ -1,12 +1,13 @@
-//! Character sets by their IANA names.
+//! Looks up character sets by their IANA names.
 //!
-//! `encoding_rs` implements the web's encodings, which merge some IANA character sets and assign
-//! the gaps of single-byte code pages to control characters. Those cases are handled here.
+//! `encoding_rs` follows the web's encoding standard, which differs from IANA in two ways. Some
+//! distinct character sets are treated as the same, and unassigned bytes in single-byte code pages
+//! become control characters. This module handles both differences.
 
 use encoding_rs::Encoding;
 
-/// IANA names that `encoding_rs` maps to the same character set. The entries that end in a dash
-/// are prefixes.
+/// Character set names that mean the same in `encoding_rs` as in the IANA registry. An entry that
+/// ends in a dash matches every name with that prefix.
 const WEB_NAMES: [&str; 21] = [
     "iso-8859-",
     "iso_8859-",

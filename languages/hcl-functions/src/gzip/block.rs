@@ -72,8 +72,9 @@ fn tally(symbols: impl Iterator<Item = Symbol>, alphabet: usize) -> (Vec<usize>,
 struct Header {
     runs: Vec<Symbol>,
     code: Code,
-    /// How many code lengths of the header's own Huffman code are written, in the order of
-    /// [`CODE_LENGTH_ORDER`]. This is `HCLEN + 4` in RFC 1951.
+    /// A deflate block header is itself compressed with a small Huffman code. This field counts the
+    /// code lengths that are written to describe that code, in the order of [`CODE_LENGTH_ORDER`].
+    /// Equals `HCLEN + 4` in RFC 1951.
     listed: usize,
     bits: usize,
 }

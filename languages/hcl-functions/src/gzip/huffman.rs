@@ -78,7 +78,8 @@ impl Code {
             .sum()
     }
 
-    /// Returns the code length of each symbol, without the trailing zeros of unused symbols.
+    /// Returns the code length of each symbol, up to the last symbol in use. Unused symbols have
+    /// length zero.
     pub(super) fn used_lengths(&self) -> &[u8] {
         let unused = self
             .lengths

@@ -34,8 +34,8 @@ struct Matcher<'a> {
     /// For each hash, the latest input position with that hash. Stored plus one, so that 0 means
     /// none.
     heads: Vec<usize>,
-    /// For each position, the previous position with the same hash, stored plus one as in `heads`.
-    /// Indexed by the position modulo the window size.
+    /// Links input positions that have the same hash. `chain[position % WINDOW]` is the previous
+    /// such position plus one, or 0 if none exists.
     chain: Vec<usize>,
     /// The input offset at which the sliding buffer of Go's compressor, `2 * WINDOW` bytes long,
     /// would currently start. This compressor has the whole input in memory, but simulates that
@@ -43,8 +43,9 @@ struct Matcher<'a> {
     buffer_start: usize,
 }
 
-/// Splits `input` into blocks of tokens. `emit` also receives the block's source bytes, if they are
-/// still in the buffer.
+/// Converts `input` to LZ77 tokens, and calls `emit` once per deflate block. The second argument of
+/// `emit` is the block's uncompressed input, or `None` if Go's compressor would already have
+/// dropped those bytes from its buffer.
 pub(super) fn for_each_block(input: &[u8], mut emit: impl FnMut(&[Token], Option<&[u8]>)) {
     let mut matcher = Matcher {
         input,

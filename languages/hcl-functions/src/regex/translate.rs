@@ -4,7 +4,8 @@
 //! not nest, a stray brace is a literal, and `\Q...\E` and octal escapes exist. The translation
 //! therefore writes every literal as a code point, and rejects all syntax that RE2 lacks.
 
-/// Maximum count of a repetition, and of the product of nested repetitions.
+/// Maximum `n` in a repetition `x{n}`. Nested counts are multiplied, so `(a{10}){20}` counts as
+/// 200.
 const MAX_REPEAT: usize = 1000;
 /// Maximum length of a pattern.
 const MAX_SOURCE_BYTES: usize = 64 << 10;
@@ -40,7 +41,8 @@ struct Size {
 struct Translator<'a> {
     rest: &'a str,
     out: Translation,
-    /// The size of the innermost open group so far, excluding `operand`.
+    /// The estimated size of the regex group being parsed, up to the current position. Excludes the
+    /// most recent atom, whose size is in `operand`.
     group: Size,
     outer_groups: Vec<Size>,
     /// The size of the most recent atom or group, to which a following `*` or `{n}` would apply.

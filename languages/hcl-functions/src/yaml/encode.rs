@@ -17,7 +17,7 @@ const MAX_SIMPLE_KEY_BYTES: usize = 128;
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Position {
     Root,
-    /// After `key:`.
+    /// The value is written directly after `key:` in a mapping.
     AfterKey,
     /// After `-`, `?` or the `:` of a complex key, where a collection can start on the same line.
     AfterIndicator,

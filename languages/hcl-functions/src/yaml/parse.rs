@@ -12,7 +12,8 @@ use libyaml_safer::{Event, EventData, Parser, ScalarStyle};
 use crate::error::{Error, ErrorKind, Result};
 use crate::output;
 
-/// Estimated steps for parsing an event and building its value.
+/// Estimated cost of parsing one YAML event and building its value, in steps of the evaluation
+/// budget.
 const STEPS_PER_EVENT: usize = 8;
 
 /// Calls `visit` with each event of `text`, and adds the line number to errors.

@@ -9,7 +9,8 @@ use anneal_hcl_value::{Entries, Marks, Name, Type, Value, convert};
 use super::{Argument, BlockSource, Blocks, Dynamic, Member, Template};
 use crate::report::explain;
 
-/// Budget steps charged per element or attribute of a value, for planning and printing the value.
+/// Cost of planning and printing one element or attribute of a value. Measured in steps of the
+/// budget that limits evaluation work.
 const STEPS_PER_PART: usize = 10;
 
 /// Whether the evaluated body will be stored. A stored body must not contain ephemeral values.
@@ -104,8 +105,8 @@ struct Evaluator<'a> {
 struct Expanded {
     values: Vec<Value>,
     labels: Vec<Name>,
-    /// Whether a `dynamic` block generates an unknown number of blocks. A single block with
-    /// unknown arguments is assumed in their place.
+    /// Whether the `for_each` of a `dynamic` block is unknown. If so, a single placeholder block
+    /// with unknown arguments represents all the blocks that would be generated.
     is_unknown: bool,
 }
 
@@ -235,9 +236,10 @@ impl Blocks {
     }
 
     fn collect(&self, name: &str, expanded: Expanded) -> Result<Value, String> {
-        // If the number of `dynamic` blocks is unknown, a collection of blocks is unknown as a
-        // whole. A single block, or an attribute written as blocks, instead keeps the placeholder
-        // block with unknown arguments, as in OpenTofu.
+        // If a `dynamic` block has an unknown `for_each`, the whole list, set or map of blocks is
+        // unknown. OpenTofu has two exceptions: block types that allow only one block, and
+        // attributes written in block syntax. Those get one placeholder block with unknown
+        // arguments.
         let is_single = matches!(self.nesting, Nesting::Single | Nesting::Group);
         if expanded.is_unknown && !is_single && !self.is_attribute {
             return Ok(Value::unknown(self.collection_type()));

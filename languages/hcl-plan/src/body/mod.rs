@@ -15,7 +15,7 @@ pub(crate) use evaluate::{Storage, charge_traversal};
 /// The contents of an HCL block, checked against its schema but not yet evaluated. Built once per
 /// block, and evaluated for each instance. Unrelated to string templates and stack templates.
 pub(crate) struct Template {
-    /// The header of the block.
+    /// The source location of the block's type and labels.
     pub(crate) span: Span,
     /// Whether the body matches the schema, so that a provider can validate its value.
     pub(crate) is_valid: bool,
@@ -94,7 +94,8 @@ impl Template {
         found
     }
 
-    /// Returns the location of the innermost argument or block on `path`.
+    /// Returns the source location of the argument at `path`. If that argument is not set, returns
+    /// the location of the closest enclosing block.
     pub(crate) fn locate(&self, path: &Path) -> &Span {
         self.locate_steps(&path.0)
     }

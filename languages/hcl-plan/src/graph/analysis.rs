@@ -38,7 +38,8 @@ impl Graph<'_> {
         nearest
     }
 
-    /// Returns for each node whether `create_before_destroy` is set on the node or on a dependent.
+    /// Returns the effective `create_before_destroy` of each node, indexed by node id. A resource
+    /// that sets the flag passes it on to all its transitive dependencies.
     pub(crate) fn create_before_destroy(&self) -> Vec<bool> {
         let declared = |id: &NodeId| {
             (self.nodes[*id].block()).is_some_and(|it| it.lifecycle.create_before_destroy)
@@ -46,7 +47,8 @@ impl Graph<'_> {
         self.with_dependencies(self.order().filter(declared))
     }
 
-    /// Returns for each node whether the node is in `start` or is a transitive dependency.
+    /// Returns a flag per node id, which is set for the nodes in `start` and their transitive
+    /// dependencies.
     fn with_dependencies(&self, start: impl IntoIterator<Item = NodeId>) -> Vec<bool> {
         let mut included = vec![false; self.nodes.len()];
         start.into_iter().for_each(|id| included[id] = true);
@@ -88,12 +90,13 @@ impl Graph<'_> {
         self.with_dependencies(start)
     }
 
-    /// Returns the managed resources and whole modules that a data source waits for. If any of them
-    /// has changes, the read is deferred until the apply.
+    /// Returns the managed resources and modules whose pending changes would postpone reading the
+    /// data source `id` until the apply.
     ///
-    /// A resource that the data source names is included without its dependencies. Other
-    /// `depends_on` entries, and those of enclosing module calls, are included with all their
-    /// dependencies. If the data source has conditions, all its dependencies are included.
+    /// A resource that the data source names directly is included, but its dependencies are not.
+    /// Any other `depends_on` entry, including those of enclosing `module` blocks, is followed
+    /// transitively. If the data source has preconditions or postconditions, all its dependencies
+    /// are followed transitively.
     pub(crate) fn awaited_resources(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let is_resource = |id: &NodeId| self.nodes[*id].block().is_some();

@@ -23,7 +23,8 @@ impl Graph<'_> {
         traversals.iter().filter_map(node).collect()
     }
 
-    /// Returns `start` and the nodes from which their values are computed.
+    /// Returns the nodes in `start` and, transitively, every node that is needed to compute their
+    /// values.
     pub(crate) fn value_closure(&self, mut start: Vec<NodeId>) -> BTreeSet<NodeId> {
         let mut closure = BTreeSet::new();
         while let Some(id) = start.pop() {

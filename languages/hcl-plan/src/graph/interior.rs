@@ -9,8 +9,8 @@ impl Graph<'_> {
     /// Returns, indexed by node id, whether an incremental plan may skip the node. Such nodes form
     /// the *interior* of a child module, which nothing else depends on. See `crate::interior`.
     pub(crate) fn interior_nodes(&self) -> Vec<bool> {
-        // `is_needed[id]` is set if an incremental plan must evaluate the node, because the node
-        // has a dependent that is in another module or cannot be skipped.
+        // `is_needed[id]` means that an incremental plan cannot skip the node. A node is needed if
+        // another module uses it, or if any of its dependents cannot be skipped.
         let mut is_needed = vec![false; self.nodes.len()];
         let mut precedes_resource = is_needed.clone();
         let mut is_interior = is_needed.clone();
@@ -18,8 +18,9 @@ impl Graph<'_> {
             let node = &self.nodes[id];
             let is_close = matches!(node.kind, NodeKind::Close);
             if is_close && !precedes_resource[id] {
-                // No resource depends on the module as a whole. A reference to the module therefore
-                // needs only the module's outputs, not all its nodes.
+                // A `Close` node represents a whole module, so it depends on every node in that
+                // module. No resource depends on this `Close` node. At most the module's outputs
+                // are needed, so do not mark the other nodes as needed.
                 for &output in self.modules[node.module].outputs.values() {
                     is_needed[output] |= is_needed[id];
                 }
@@ -35,7 +36,9 @@ impl Graph<'_> {
         is_interior
     }
 
-    /// Returns whether a node's result depends only on the values that the node references.
+    /// Returns whether the node is a pure function of the values that it references, which is
+    /// required for an incremental plan to skip the node. Only locals, outputs and managed
+    /// resources in child modules can qualify.
     fn is_self_contained(&self, node: &Node<'_>) -> bool {
         // Never skip the root module or a module with JSON files. The function calls in a JSON body
         // cannot be listed without a schema, so impure calls cannot be ruled out.

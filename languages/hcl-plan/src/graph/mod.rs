@@ -1,7 +1,7 @@
-//! The reference graph of a configuration, before any expansion.
+//! The dependency graph of a configuration, before `count` and `for_each` are expanded.
 //!
-//! Each variable, local value, output and resource of each module is a node. A module as a whole is
-//! not a node, so two modules may use each other's outputs.
+//! Each variable, local value, output and resource of each module has its own node. Dependencies
+//! link these nodes rather than whole modules, so two modules may use each other's outputs.
 
 mod analysis;
 mod closure;
@@ -103,8 +103,8 @@ pub(crate) struct ProviderNode<'a> {
 
 pub(crate) enum ProviderBody {
     Written(Template),
-    /// The `provider` block is missing or empty. Holds the resulting configuration, and the names
-    /// of the required arguments that are unset.
+    /// The `provider` block is missing or empty. Holds the configuration value for a block without
+    /// arguments, and the names of any arguments that the provider's schema requires.
     Empty(Value, Vec<String>),
 }
 
@@ -123,8 +123,10 @@ pub(crate) struct ResourceNode<'a> {
 }
 
 impl<'a> Graph<'a> {
-    /// Builds the graph and checks all references. `stored_providers` are needed to delete objects.
-    /// Returns `None` if the references form a cycle.
+    /// Builds the dependency graph and checks all references. Returns `None` if they form a cycle.
+    ///
+    /// `stored_providers` are the provider configurations recorded in the state. They are included
+    /// because deleting an object requires its provider.
     pub(crate) fn new(
         context: Context<'a>,
         stored_providers: &[ProviderConfigAddress],
@@ -135,7 +137,8 @@ impl<'a> Graph<'a> {
         graph.connect(report)
     }
 
-    /// Builds a graph in which resources have neither schemas nor references.
+    /// Builds the dependency graph without loading provider schemas. Resource bodies cannot be
+    /// decoded without a schema, so the references inside them add no edges.
     pub(crate) fn without_schemas(context: Context<'a>, report: &Report) -> Option<Self> {
         Self::declare(context).connect(report)
     }

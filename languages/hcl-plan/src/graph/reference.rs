@@ -1,4 +1,4 @@
-//! Determines the object that a reference names.
+//! Resolves a reference, such as `aws_vpc.main.id`, to the declaration that it refers to.
 
 use std::collections::BTreeMap;
 
@@ -165,8 +165,11 @@ impl Graph<'_> {
     }
 }
 
-/// Checks that the steps exist in a type. The error holds the end of a sentence, such as "has no
-/// attribute `x`", and a hint.
+/// Checks that a chain of attribute accesses and indexes, such as `.disk[0].size`, is valid for a
+/// value of type `ty`.
+///
+/// The error is `(problem, hint)`. `problem` is a phrase such as "has no attribute `x`", which the
+/// caller completes with a subject. `hint` suggests a fix, and may be empty.
 pub(super) fn check_steps<'s>(
     mut ty: &Type,
     steps: impl Iterator<Item = &'s StepKind>,

@@ -48,8 +48,8 @@ fn restore(config: &Value, prior: &Value, path: &[StepKind]) -> Value {
     let prior = &part.clone().with_marks(prior.marks());
     config.map_children(|position, child| {
         let restored = (position == step).then(|| restore(child, prior, rest));
-        // Restore an element of a collection only if its type is unchanged, because all elements
-        // must have the same type.
+        // All elements of a list, set or map must have the same type. If the prior value has a
+        // different type than the configured element, keep the configured element.
         let fits = |value: &Value| !config.ty().is_collection() || value.ty() == child.ty();
         restored.filter(fits).unwrap_or_else(|| child.clone())
     })

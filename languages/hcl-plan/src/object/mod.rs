@@ -30,8 +30,8 @@ impl ResourceType {
         self.null.ty()
     }
 
-    /// Marks the attributes that the schema declares sensitive, and the parts that are sensitive in
-    /// `source`.
+    /// Returns `value` with sensitive marks added. A part is marked if the schema declares it
+    /// sensitive, or if the part at the same path in `source` is sensitive.
     pub(crate) fn mark(&self, value: &Value, source: &Value) -> Value {
         let mut paths = source.marked_paths();
         paths.retain_mut(|(_, marks)| {
@@ -45,7 +45,8 @@ impl ResourceType {
         }
     }
 
-    /// Predicts the result of a deferred read: computed attributes that are not set are unknown.
+    /// Returns the planned value of a data source that will not be read until the apply. The value
+    /// is `config` with every unset computed attribute replaced by an unknown value.
     pub(crate) fn deferred(&self, config: &Value) -> Value {
         Members::from(&self.schema.block).deferred(config)
     }
@@ -94,9 +95,11 @@ impl Members<'_> {
         }
     }
 
-    /// Rebuilds an object, replacing each attribute for which `replace` returns a value. Recurses
-    /// into the other nested attributes and blocks, except collections with the nesting mode
-    /// `skipped`.
+    /// Returns a copy of `object` with some attributes replaced. `replace` receives each
+    /// attribute's schema and value, and returns the new value or `None` to keep the attribute.
+    ///
+    /// Nested attributes and blocks are processed recursively. Collections whose nesting mode
+    /// equals `skipped`, for example sets, are not entered.
     fn rewrite(
         self,
         object: &Value,

@@ -36,7 +36,7 @@ pub(super) struct Subject<'a> {
     pub(super) kind: CheckKind,
     /// The address within the module, such as `var.zone`.
     pub(super) name: &'a dyn Display,
-    /// The summary of the diagnostic for a false condition.
+    /// The error summary to report if a condition evaluates to false.
     pub(super) failure: &'a str,
 }
 

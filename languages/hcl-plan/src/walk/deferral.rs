@@ -1,6 +1,7 @@
-//! Defers the nodes that cannot be planned until other changes are applied.
+//! Postpones graph nodes to a later plan if they need values that are known only after other
+//! changes are applied.
 //!
-//! A deferred node is skipped in all instances of its module, and so are its dependents.
+//! The current plan skips such a node and its dependents, in all module instances.
 
 use std::collections::BTreeSet;
 
@@ -73,9 +74,12 @@ impl Walk<'_> {
             && self.awaits_changes(id)
     }
 
-    /// Returns whether a node depends on a managed resource that has changes. If not, deferring the
-    /// node would not help: an unknown value then comes from a function such as `timestamp`, and
-    /// will still be unknown in the next plan.
+    /// Returns whether a node depends, directly or indirectly, on a managed resource with planned
+    /// changes.
+    ///
+    /// Only then can postponing the node to a later plan resolve its unknown values. Otherwise,
+    /// those values come from a function such as `timestamp`, and would be unknown in the next plan
+    /// too.
     fn awaits_changes(&self, id: NodeId) -> bool {
         let (mut visited, mut stack) = (BTreeSet::new(), vec![id]);
         while let Some(next) = stack.pop() {

@@ -36,8 +36,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// For each resource that was removed from the configuration, marks the closest enclosing
-    /// module that still exists as changed.
+    /// Records pending deletions in `self.changed` for resources that were removed from the
+    /// configuration. Such a resource has no graph node, so the change is recorded on the closest
+    /// enclosing module that still exists.
     pub(super) fn note_undeclared(&mut self) {
         for (block, addresses) in &self.stored {
             let names = block.module.names();

@@ -14,7 +14,8 @@ use crate::graph::{ModuleId, NodeId, NodeKind, ProviderBody};
 use crate::late::{LateError, LateRequest, LateTarget};
 use crate::scope::Site;
 
-/// Selected arguments and nested blocks of a provider or resource instance.
+/// Specifies which arguments and nested blocks (`names`) of a `body` to evaluate, and for which
+/// provider or resource instance (`key`).
 struct Members<'a> {
     body: &'a Template,
     names: &'a [Name],
@@ -111,8 +112,8 @@ impl<'a> Walk<'a> {
         value.map_err(LateError::Failed)
     }
 
-    /// Evaluates the nodes in `start` and, transitively, the nodes that their values need. Returns
-    /// the module instance that contains `request.target`.
+    /// Evaluates only the nodes in `start` and the nodes needed to compute their values, skipping
+    /// the rest of the graph. Returns the module instance that contains `request.target`.
     fn run_closure(
         &mut self,
         request: &LateRequest,
@@ -158,9 +159,9 @@ impl<'a> Walk<'a> {
         self.plan_resources(&batch);
     }
 
-    /// Returns whether `site` is within a sibling of the target's module instance, such as
-    /// `module.a[1]` for a target in `module.a[0]`. Nothing is read in a sibling, because its
-    /// dependencies may not exist yet.
+    /// When a single value is evaluated during the apply, returns whether `site` lies in another
+    /// instance of that value's module. An example is `module.a[1]` for a value in `module.a[0]`.
+    /// Nothing is read in those instances, because their dependencies may not exist yet.
     pub(super) fn is_beside_late_target(&self, site: Site) -> bool {
         self.late.is_some_and(|request| {
             let (target, own) = (request.target.module(), &self.values.module(site).address);

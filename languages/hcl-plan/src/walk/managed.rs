@@ -119,7 +119,8 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Returns whether the plan updates or replaces the resource, instance or attribute at `expr`.
+    /// Returns whether `expr`, an entry of `replace_triggered_by`, triggers a replacement. That is
+    /// the case if the plan updates or replaces the referenced resource, instance or attribute.
     fn is_triggered(&self, expr: &Expr, scope: &InstanceScope<'_>) -> Result<bool, Diagnostic> {
         let expr = expr.to_static()?;
         let Some(reference) = expr.references().into_iter().next() else {
@@ -204,7 +205,8 @@ fn replacement_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     is_needed.then(|| task.plan_request(None, task.config.unmark_deep().0))
 }
 
-/// Returns whether the part at `path` may change. A missing part counts as null.
+/// Returns whether the nested value at `path` differs between `before` and `after`, or may differ
+/// because it is unknown. A missing value counts as null.
 fn differs(before: &Value, after: &Value, path: &Path) -> bool {
     fn part<'v>(value: &'v Value, path: &Path) -> Option<&'v Value> {
         let descend = |value: &'v Value, step| match value.is_unknown() {

@@ -43,10 +43,11 @@ use crate::report::Report;
 use crate::scope::{InstanceScope, Site, Values};
 use crate::state::State;
 
-/// Estimated memory for the value of a node in a module instance. Most values are shared.
+/// Estimated bytes to store the value of one graph node in one module instance. The estimate is
+/// small because most values share their data with other values.
 const BYTES_PER_VALUE: usize = 48;
 
-/// The purpose of a walk.
+/// The operation for which the dependency graph is being evaluated, such as validation or planning.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Mode {
     /// Validates each block once, without expanding `count` or `for_each`. Variables, resources and
@@ -56,10 +57,12 @@ pub(crate) enum Mode {
     /// Plans the deletion of all objects. Resources still evaluate to their refreshed state,
     /// because provider configurations may reference them.
     Destroy,
-    /// Resources have the values of the stored state, and no provider is configured.
+    /// Evaluates expressions for the console. Resources take their values from the stored state,
+    /// and providers are not configured.
     Console,
-    /// Evaluates a `LateRequest` during the apply. Only the nodes that the requested value needs
-    /// are visited, and managed resources evaluate to their stored state.
+    /// During the apply, evaluates a value that the plan could not store, such as a write-only
+    /// argument (see `LateRequest`). Visits only the nodes that the value needs. Managed resources
+    /// evaluate to their stored state.
     Late,
 }
 
@@ -72,7 +75,8 @@ pub(crate) struct Walk<'a> {
     values: Values,
     /// Whether the walk evaluates each node.
     selected: Vec<bool>,
-    /// Whether each node is in its module's interior, the part that an incremental plan may skip.
+    /// Indexed by node id: whether an incremental plan may skip the node if its inputs are
+    /// unchanged. See `crate::interior` for the nodes that qualify.
     is_interior: Vec<bool>,
     /// Whether each node has failed, or depends on a node that has failed.
     failed: Vec<bool>,
@@ -82,8 +86,8 @@ pub(crate) struct Walk<'a> {
     providers: BTreeMap<(NodeId, InstanceKey), Arc<ProviderInstance>>,
     /// The stored objects that have not been matched with an instance in the configuration.
     unclaimed: BTreeMap<InstanceAddress, MovedObject>,
-    /// The addresses of all stored objects by resource block, including the objects already
-    /// matched.
+    /// The addresses of all objects in the prior state, grouped by resource block. Unlike in
+    /// `unclaimed`, an object stays listed after it is matched with a configured instance.
     stored: BTreeMap<ConfigResource, Vec<InstanceAddress>>,
     imports: BTreeMap<InstanceAddress, imports::PendingImport>,
     /// For each resource node, the module instances in which the resource has changes. A resource
@@ -144,15 +148,17 @@ impl<'a> Walk<'a> {
         self.values
     }
 
-    /// Validates every node, but skips provider validation for `stored`, the resource blocks that
-    /// have objects in the state. The plan that follows validates those blocks.
+    /// Validates the configuration before a plan. `stored` lists the resource blocks that already
+    /// have objects in the state. Their providers are not asked to validate them here, because the
+    /// plan does that.
     pub(crate) fn evaluate_except(mut self, stored: impl Iterator<Item = ConfigResource>) {
         self.stored.extend(stored.map(|block| (block, Vec::new())));
         self.run();
     }
 
-    /// Plans the changes to `objects`. `providers` are the provider nodes that must be configured
-    /// in order to delete stored objects.
+    /// Walks the graph and returns the plan. `objects` are the existing objects, at their addresses
+    /// after `moved` blocks. `providers` are the provider nodes that must be configured in order to
+    /// delete those objects.
     pub(crate) fn plan(
         mut self,
         refactorings: &Refactorings<'_>,
@@ -280,7 +286,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Computes the value of a node in each module instance. A failed value is unknown.
+    /// Calls `compute` for each instance of the node's module, and stores the results as the node's
+    /// values. If `compute` returns `None`, stores an unknown value.
     fn store(&mut self, id: NodeId, compute: impl Fn(&Self, &InstanceScope<'_>) -> Option<Value>) {
         let sites = self.values.sites(self.graph.nodes[id].module);
         let values = sites.map(|site| {

@@ -10,9 +10,11 @@ use crate::graph::{ModuleId, NodeId};
 use crate::scope::{ExpandedModule, InstanceScope};
 
 impl Walk<'_> {
-    /// Evaluates the `count`, `for_each` or `enabled` argument of the block at `span` into a list
-    /// of instances. An unknown value is an error when planning, and yields `None` otherwise.
-    /// Validation never yields instances.
+    /// Evaluates a block's `count`, `for_each` or `enabled` argument to a list of instances. `span`
+    /// locates the block in errors.
+    ///
+    /// If the argument is unknown, `Mode::Plan` fails and the other modes return `None`.
+    /// `Mode::Validate` returns `None` even for a known argument.
     pub(super) fn instances(
         &self,
         repetition: &Repetition,

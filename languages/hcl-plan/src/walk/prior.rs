@@ -87,7 +87,8 @@ pub(super) fn refresh_request<D>(task: &Task<'_, D>) -> Option<RefreshRequest> {
     })
 }
 
-/// Replaces the prior object with a provider's version, and keeps the sensitive marks.
+/// Updates `task.prior` with the `object` that a provider returned. Attributes that were sensitive
+/// stay sensitive. A null value means that the object is gone, and clears `task.prior`.
 pub(super) fn update<D>(task: &mut Task<'_, D>, object: ProviderObject) {
     task.prior.take_if(|_| object.value.is_null());
     if let Some(prior) = &mut task.prior {

@@ -267,7 +267,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Gives a resource the values of the stored state, for the console.
+    /// Sets the value of the resource node `id` from the stored state, without planning the
+    /// resource. The console uses this value to evaluate references to the resource.
     pub(super) fn stored_resource(&mut self, id: NodeId, block: &Resource) {
         self.store(id, |walk, scope| {
             let first = block.address.instance(scope.module(), InstanceKey::None);

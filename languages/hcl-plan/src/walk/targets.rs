@@ -8,7 +8,7 @@ use crate::changes::ResourceChange;
 use crate::graph::NodeId;
 
 impl Walk<'_> {
-    /// Returns whether the targets, if any, include an instance.
+    /// Returns whether `address` matches a `-target` option. Always `true` if no target is given.
     pub(super) fn is_selected(&self, address: &InstanceAddress) -> bool {
         let targets = &self.options.targets;
         targets.is_empty() || targets.iter().any(|target| target.contains(address))

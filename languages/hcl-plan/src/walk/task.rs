@@ -40,8 +40,9 @@ pub(super) struct Task<'a, D> {
     pub(super) config: Value,
     /// Whether an error excludes the instance from the remaining steps.
     pub(super) failed: bool,
-    /// Whether to skip provider calls for the instance. Set if the instance is known to be up to
-    /// date or, during validation, if the following plan will validate the instance.
+    /// Whether to skip provider calls for this instance. When planning, set if the instance is
+    /// known to be up to date. When validating before a plan, set if that plan will validate the
+    /// instance anyway.
     pub(super) is_settled: bool,
     pub(super) detail: D,
 }
@@ -73,7 +74,8 @@ impl<'a, D> Task<'a, D> {
         self.resource?.provider_meta.clone()
     }
 
-    /// Returns the record for an object that a provider has returned.
+    /// Builds a state entry for this instance from the attributes and private data that its
+    /// provider returned.
     pub(super) fn state_object(&self, value: Value, private: Vec<u8>) -> StateObject {
         StateObject {
             provider: self.provider.clone(),

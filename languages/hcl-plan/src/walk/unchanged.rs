@@ -43,7 +43,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns the stored value with the schema's type and marks, if the instance is unchanged.
+    /// Returns the instance's stored attributes if the instance needs no change. That requires an
+    /// up-to-date state, an unchanged configuration, unchanged sensitivity, and no forced
+    /// replacement. The result has the type and marks that the schema specifies.
     fn unchanged_value(&self, task: &InstanceTask<'a>) -> Option<Value> {
         let (applied, resource_type) = (self.options.applied.as_ref()?, &task.resource_type);
         let instance = ConfiguredInstance {
@@ -62,8 +64,9 @@ impl<'a> Walk<'a> {
         (before.marked_paths() == after.marked_paths()).then_some(before)
     }
 
-    /// Returns the stored value with the schema's type and marks, if the real object is known to
-    /// match that value.
+    /// Returns the object's stored attributes if they are known to be up to date, or `None` if the
+    /// object must be refreshed. The result has the type and the sensitivity marks that the schema
+    /// specifies.
     fn current_value<D>(&self, task: &Task<'a, D>) -> Option<Value> {
         let applied = self.options.applied.as_ref()?;
         let (prior, resource_type) = (task.prior.as_ref()?, &task.resource_type);

@@ -56,8 +56,8 @@ fn deletion_of_a_current_object_is_planned_without_a_refresh() {
         let mut setup = Setup::new(source);
         setup.options.applied = Some(Arc::new(SameName));
         setup.options.destroy = destroy;
-        // Both objects are gone, which only a refresh would discover. A planned deletion therefore
-        // shows that the object was not refreshed.
+        // Delete both objects in the fake provider. A refresh would notice and plan nothing, so a
+        // planned deletion proves that the refresh was skipped.
         setup.fake.drift.insert("fake_server.a", None);
         setup.fake.drift.insert("fake_server.b", None);
         assert_eq!(actions(&setup.plan(&state)), ["fake_server.a delete"]);

@@ -19,7 +19,8 @@ fn static_step(accessor: &Accessor) -> Option<Step> {
 }
 
 impl Parser<'_> {
-    /// Completes the operand that began at `start` with the accessors that follow.
+    /// Parses any `.name`, `[index]` or splat suffixes, and attaches them to `kind`, the expression
+    /// that was just parsed. `start` is the byte offset of that expression.
     pub(super) fn with_accessors(&mut self, start: usize, kind: ExprKind) -> Parsed<Expr> {
         let span = self.span_from(start);
         let mut accessors = self.accessors()?;

@@ -8,7 +8,7 @@ use crate::{
     expr::{Expr, ExprKind, For, ObjectItem, Origin},
 };
 
-/// The part of a `for` expression or directive before its result.
+/// The `k, v in collection` part of a `for` expression or a `%{for}` directive.
 pub(super) struct ForHeader {
     key_var: Option<Arc<str>>,
     value_var: Arc<str>,

@@ -22,7 +22,7 @@ pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option
         end += source.len();
         match content.as_bytes().first() {
             None | Some(b'\n' | b'\r' | b'#') => {}
-            // A list item or the document marker.
+            // An unindented `-` starts a list item or the `---` marker, not a top-level key.
             Some(b'-') if indent == 0 && !is_in_section => {}
             _ if indent == 0 => {
                 let name = key(content)?;
@@ -52,7 +52,8 @@ pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option
     Some(())
 }
 
-/// Returns the key at the start of `line`, unless the key has escapes or indicators.
+/// Returns `name` if `line` starts with `name:`, with or without quotes around the name. Returns
+/// `None` if the key contains a backslash or starts with special YAML syntax, such as `&` or `?`.
 fn key(line: &str) -> Option<&str> {
     let (name, rest) = match line.chars().next()? {
         quote @ ('"' | '\'') => line[1..].split_once(quote)?,
