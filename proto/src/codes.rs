@@ -14,7 +14,8 @@ macro_rules! message_codes {
             pub const $name: &str = $code;
         )+
 
-        /// Every message code that has a constant in this module.
+        /// The values of all message code constants that this module defines, such as
+        /// `action_aborted`.
         pub const MESSAGE_CONSTANTS: &[&str] = &[$($name),+];
     };
 }

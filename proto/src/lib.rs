@@ -80,7 +80,8 @@ pub mod worker {
     }
 }
 
-/// The contents of a stack's blobs: template head, parameters and resource fragments.
+/// Protobuf messages for storing a stack's source in parts: the template without its resources (the
+/// head), the parameters, and a fragment for each resource.
 #[allow(
     missing_docs,
     clippy::all,

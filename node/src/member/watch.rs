@@ -179,8 +179,11 @@ async fn compare_keys(context: &Context) {
     replica.alarms().set("encryption_differs", found);
 }
 
-/// Describes a key mismatch between two members, and how to fix it. Each argument is a member id
-/// and a key fingerprint, where 0 means no key. The message cannot say which key is correct.
+/// Returns a message that explains how two members' encryption keys differ and how to fix that, or
+/// `None` if the keys match. Which key is correct is unknown.
+///
+/// Each argument is `(member id, key fingerprint)`. A fingerprint of 0 means that the member has no
+/// key.
 fn describe_key_mismatch(one: (u64, u64), other: (u64, u64)) -> Option<String> {
     let problem = match (one, other) {
         ((_, own), (_, theirs)) if own == theirs => return None,
@@ -254,9 +257,11 @@ fn describe_jump(expected: SystemTime, found: SystemTime) -> Option<String> {
     })
 }
 
-/// Counts applied events for the hourly activity and the metrics. Only the leader updates the
-/// metrics, so that each event counts once per cluster. If this task falls behind, the events it
-/// missed are not counted.
+/// Counts the events of applied log entries, for the last hour's activity summary and for the
+/// Prometheus metrics.
+///
+/// Every member sees the same events, so only the leader updates the metrics, to avoid double
+/// counting. If this task falls behind, the missed events are not counted.
 async fn count_events(context: Context) {
     use tokio::sync::broadcast::error::RecvError;
     EventKind::ALL

@@ -25,13 +25,15 @@ tokio::task_local! {
 pub struct Attribution {
     /// The identity that this member authenticated, or that another member forwarded.
     authenticated: String,
-    /// The author name that the client supplied, annotated with the authenticated identity.
+    /// The name that the client gave as the author of the request, combined with the identity under
+    /// which the client actually authenticated.
     claimed: Mutex<Option<String>>,
     source_ip: Option<String>,
 }
 
 impl Attribution {
-    /// Creates the attribution for a request that a member makes on its own behalf.
+    /// Identifies a cluster member as the caller, for a request that the member initiates itself
+    /// instead of forwarding for a client.
     pub(crate) fn for_member(authenticated: String) -> Arc<Self> {
         Arc::new(Self {
             authenticated,
@@ -40,8 +42,8 @@ impl Attribution {
         })
     }
 
-    /// Creates the attribution for an unauthenticated caller who presents a resource's signal
-    /// token.
+    /// Identifies a caller that has no user identity, only a token for sending signals to a single
+    /// resource. `from` is the caller's network address.
     pub fn signal_token(from: Option<SocketAddr>) -> Arc<Self> {
         Arc::new(Self {
             authenticated: "the resource's signal token".to_owned(),
@@ -50,8 +52,10 @@ impl Attribution {
         })
     }
 
-    /// Creates the attribution for an authenticated caller. A forwarded identity in `headers` takes
-    /// precedence, but only if the caller is a member.
+    /// Records who sent an authenticated request.
+    ///
+    /// A member that forwards a request passes the original caller's identity in `headers`. That
+    /// identity replaces `name`, but is trusted only if `is_member` is set.
     pub fn new(
         name: impl FnOnce() -> String,
         is_member: bool,
@@ -82,7 +86,8 @@ impl Attribution {
     }
 }
 
-/// Runs a request handler with the given caller as the task-local attribution.
+/// Runs `handler` with `attribution` stored in a task-local variable, so that code within the
+/// handler can look up who sent the request.
 pub fn with_attribution<F: Future>(
     attribution: Arc<Attribution>,
     handler: F,
@@ -93,8 +98,8 @@ pub fn with_attribution<F: Future>(
 /// Records the author name that the client supplied in the current request.
 pub fn set_claimed_author(by: &str) {
     let _ = ATTRIBUTION.try_with(|attribution| {
-        // Only record the name for a direct caller, which has a `source_ip`. For a forwarded
-        // request, the forwarding member has already supplied the complete identity.
+        // Skip requests that another member forwarded, which have no `source_ip`. The forwarding
+        // member has already included the author name in the identity that it sent.
         if attribution.source_ip.is_some() && !by.is_empty() {
             let mut claimed = attribution
                 .claimed

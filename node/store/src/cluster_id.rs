@@ -1,20 +1,24 @@
-//! Cluster IDs, which record the clusters that a cluster was restored or recovered from.
+//! Cluster IDs, which record a cluster's history of restores and recoveries.
 //!
-//! A cluster that is re-bootstrapped from a backup or from a surviving member's files forms its ID
-//! by appending its first instance ID to the previous cluster's ID. This serves two purposes:
-//! external objects keep the cluster ID under which they were created, and members of the old and
-//! new cluster can be told apart.
+//! A cluster can be re-bootstrapped from a backup or from a surviving member's files. Its ID then
+//! becomes `OLD_ID.FIRST`, where `FIRST` is the first resource instance ID that the new cluster
+//! allocates, in hexadecimal.
+//!
+//! The new ID tells members of the old and new cluster apart. `FIRST` also reveals which cluster
+//! created a given instance, so external objects can keep their original cluster ID.
 
 use anneal_statemachine::id::InstanceId;
 
 const SEPARATOR: char = '.';
 
-/// Returns the ID of a re-bootstrapped cluster whose instance IDs start at `first`.
+/// Returns the ID for a new cluster that is restored or recovered from the cluster `id`. `first` is
+/// the first resource instance ID that the new cluster will allocate.
 pub fn successor_id(id: &str, first: u64) -> String {
     format!("{id}{SEPARATOR}{first:x}")
 }
 
-/// Returns the ID that the cluster had when it created `instance`.
+/// Returns the ID that the cluster had when it created `instance`. Each restore or recovery appends
+/// a suffix to the cluster ID, so this function strips the suffixes that were added since.
 pub fn id_at_creation(id: &str, instance: InstanceId) -> &str {
     let mut id = id;
     while let Some((before, first)) = id.rsplit_once(SEPARATOR) {

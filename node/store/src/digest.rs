@@ -40,13 +40,14 @@ impl StateDigest {
 /// State digests keyed by log index.
 pub(crate) type Digests = BTreeMap<u64, u64>;
 
-/// The state digests at recent multiples of `SAMPLE_INTERVAL_ENTRIES`. Members compare these
-/// digests to detect diverged replicas.
+/// Recent digests of the replica's state, taken at every log index that is a multiple of
+/// `SAMPLE_INTERVAL_ENTRIES`. Members compare these digests to detect diverged replicas.
 #[derive(Debug, Default)]
 pub(crate) struct DigestHistory(Digests);
 
 impl DigestHistory {
-    /// Records the digest after applying entry `index`, if that index is a sampling point.
+    /// Records `digest`, the state digest after the log entry `index`. Does nothing unless `index`
+    /// is a multiple of `SAMPLE_INTERVAL_ENTRIES`.
     pub(crate) fn record(&mut self, index: u64, digest: Option<StateDigest>) {
         let Some(digest) = digest.filter(|_| index.is_multiple_of(SAMPLE_INTERVAL_ENTRIES)) else {
             return;

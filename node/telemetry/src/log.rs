@@ -23,12 +23,14 @@ const fn within_crate(module_path: &str) -> &[u8] {
     rest
 }
 
-/// Returns the length of the target for `module_path`, in bytes.
+/// Returns the length in bytes of a module's log target, which is `module_path` with the crate name
+/// replaced by `anneal_node`.
 pub const fn target_len(module_path: &str) -> usize {
     ROOT.len() + within_crate(module_path).len()
 }
 
-/// Returns the target for `module_path`. `N` must be [`target_len`] of the same path.
+/// Returns a module's log target: `module_path` with the crate name replaced by `anneal_node`. `N`
+/// must be [`target_len`] of the same path.
 pub const fn target_bytes<const N: usize>(module_path: &str) -> [u8; N] {
     let mut target = [0; N];
     let (root, rest) = target.split_at_mut(ROOT.len());
@@ -45,7 +47,8 @@ pub const fn target_str(bytes: &[u8]) -> &str {
     }
 }
 
-/// Expands to the target for the calling module, as a constant.
+/// Expands to a constant log target: the calling module's path, with the crate name replaced by
+/// `anneal_node`.
 #[doc(hidden)]
 #[macro_export]
 macro_rules! target {
@@ -68,25 +71,25 @@ macro_rules! event {
     };
 }
 
-/// Logs like `tracing::debug!`, under the member's target for the calling module.
+/// Logs like `tracing::debug!`, but replaces the crate name in the log target with `anneal_node`.
 #[macro_export]
 macro_rules! debug {
     ($($event:tt)+) => { $crate::event!(DEBUG, $($event)+) };
 }
 
-/// Logs like `tracing::info!`, under the member's target for the calling module.
+/// Logs like `tracing::info!`, but replaces the crate name in the log target with `anneal_node`.
 #[macro_export]
 macro_rules! info {
     ($($event:tt)+) => { $crate::event!(INFO, $($event)+) };
 }
 
-/// Logs like `tracing::warn!`, under the member's target for the calling module.
+/// Logs like `tracing::warn!`, but replaces the crate name in the log target with `anneal_node`.
 #[macro_export]
 macro_rules! warn {
     ($($event:tt)+) => { $crate::event!(WARN, $($event)+) };
 }
 
-/// Logs like `tracing::error!`, under the member's target for the calling module.
+/// Logs like `tracing::error!`, but replaces the crate name in the log target with `anneal_node`.
 #[macro_export]
 macro_rules! error {
     ($($event:tt)+) => { $crate::event!(ERROR, $($event)+) };

@@ -75,7 +75,8 @@ impl TracedCall {
             .get(TRACEPARENT_HEADER)
             .and_then(|header| header.to_str().ok());
         let parent = header.and_then(parse_traceparent);
-        // Inherit the current span when the member calls itself on behalf of a Heat client.
+        // Without a `traceparent` header, use the current task's span as the parent. This case
+        // arises when the member serves a Heat request by calling its own API.
         let parent = parent.or_else(|| CURRENT_SPAN.try_with(SpanContext::clone).ok());
         let Some(tracer) = TRACER.get() else {
             return Self {

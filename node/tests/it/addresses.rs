@@ -5,7 +5,8 @@ use anneal_node::{Config, Member};
 use anneal_test_support::{eventually_async, free_address};
 use tempfile::TempDir;
 
-/// Starts three voters, with the first as leader, and commits a marker row.
+/// Starts a cluster of three voters, with the first as leader. Also registers a fake engine, so
+/// that the cluster has some committed data.
 async fn start_three_voters(directories: &[TempDir]) -> Vec<Member> {
     let first = start(config(directories[0].path(), &[])).await;
     until_leading(first.replica()).await;

@@ -112,7 +112,8 @@ fn malformed_or_duplicate_names_are_rejected() {
     const ALTERNATIVE_NAMES: &[u64] = &[2, 5, 29, 17];
     let names =
         |content: &[u8]| CustomExtension::from_oid_content(ALTERNATIVE_NAMES, content.to_vec());
-    // A five-byte IP address, a URI that is invalid UTF-8, and an extension that is not a sequence.
+    // Try three malformed subject alternative name extensions: an IP address of five bytes, a URI
+    // that is invalid UTF-8, and content that is not a DER sequence.
     let address: &[u8] = &[0x30, 7, 0x87, 5, 1, 2, 3, 4, 5];
     for content in [address, &[0x30, 4, 0x86, 2, 0xff, 0xfe], &[1, 2, 3]] {
         let mut parameters = CertificateParams::default();

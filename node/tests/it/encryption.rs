@@ -254,7 +254,9 @@ async fn crash_during_encryption_loses_no_data() {
     let member = start(plain(directory.path(), &[])).await;
     write_secrets(&member).await;
     member.shutdown().await.unwrap();
-    // Failpoints in execution order. Each start resumes where the previous process was killed.
+    // Kill the process at each step of the encryption in turn. The failpoints are listed in the
+    // order in which they are reached, and each new process continues from the files that the
+    // previous process left.
     for point in [
         "install_unnamed",
         "checkpoint_unflushed",

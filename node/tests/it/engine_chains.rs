@@ -1,5 +1,6 @@
-//! Tests updates of long dependency chains. The updates are assigned in batches (chunks), which one
-//! engine runs in order.
+//! Tests updates of long dependency chains. The leader assigns several consecutive updates of a
+//! chain to a single engine at once, and the engine runs them in order. Such a batch is called a
+//! chunk.
 
 use std::sync::Arc;
 
@@ -136,8 +137,9 @@ async fn objects_that_reference_each_other_are_updated_once_and_in_order() {
     };
     let fixture = Fixture::create(&template("old")).await;
     let entries = fixture.update(&template("new")).await;
-    // Without batching, 100 updates would take 200 log entries: an assignment and a result each.
-    // Each result may still have its own entry, but most assignments must be batched.
+    // Without batching, each update needs two log entries: one assigns the update to an engine, and
+    // one records the result. That would be 200 entries. Allow 100 for the results, but require
+    // most assignments to share entries.
     assert!(entries < 150, "{entries} entries for 100 updates");
     assert!(fixture.has_object("new-new"));
     assert_eq!(fixture.finish().await, calls("update", 0..100));

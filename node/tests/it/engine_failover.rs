@@ -51,8 +51,9 @@ resources:
   tie: { type: Test::Tie, properties: { value: { get_attr: [thing, value] } } }
 ";
 
-/// Creates a stack in which `tie` depends on `thing`. Stops the engine while the create of `thing`
-/// is running but has had no effect yet.
+/// Simulates an engine that dies during a create, before the cloud has created the object. The
+/// stack has two resources: `thing`, whose create is interrupted, and `tie`, which depends on
+/// `thing`.
 async fn interrupt_before_create(directory: &std::path::Path, world: &Arc<FakeCloud>) -> StackId {
     world
         .hang_before_effect

@@ -92,8 +92,8 @@ async fn external_object_is_read_but_never_modified() {
         "{message}"
     );
 
-    // Remove `external_id`, so that the resource creates its own object, then restore
-    // `external_id`.
+    // Without `external_id`, the resource must create its own object. Afterwards, set `external_id`
+    // again to switch back to the external object.
     let own = with("properties: { value: own }");
     submit(&member, Verb::Update, "web", &own, None).await;
     until_converged(&member, stack).await;

@@ -178,13 +178,15 @@ fn log_records_match_golden_bytes() {
 
 #[test]
 fn unknown_command_kind_is_rejected() {
-    // An empty message in field 2047, which no release uses as a command kind.
+    // Simulate a command from a future release. These protobuf bytes set field 2047, which no
+    // release uses as a command kind, to an empty message.
     let newer = Bytes::from_static(&[0x08, 0x01, 0xfa, 0x7f, 0x00]);
     assert!(codec::decode_command(newer).is_err());
 }
 
-/// Inserts an unknown empty field (2047) into the `n`-th message in depth-first order, where 0 is
-/// `message` itself. Returns `false` if `n` is out of range.
+/// Adds an empty protobuf field with the unused number 2047 to `message` or to a message nested in
+/// it. `n` selects the message in depth-first order, where 0 is `message` itself. Returns `false`
+/// if `n` is out of range.
 fn insert_unknown_field(message: &mut DynamicMessage, n: &mut usize) -> bool {
     if *n == 0 {
         message.merge(&[0xfa, 0x7f, 0x00][..]).unwrap();

@@ -53,8 +53,8 @@ resources:
   other: { type: OS::Heat::Value, properties: { value: { get_param: unrelated } } }
 ";
 
-/// Template with a resource group. No resource or output refers to the group, so the `get_resource`
-/// values of its members are not stored.
+/// Template with a resource group that no other resource or output refers to. Anneal therefore does
+/// not store the IDs that `get_resource` would return for the group's members.
 const RESOURCE_GROUP: &str = "
 parameters:
   size: { type: number, default: 3 }
@@ -128,7 +128,8 @@ impl Fixture {
         names.join(" ")
     }
 
-    /// Previews `submission` and returns the members' file resources that it would delete.
+    /// Previews `submission`, and returns the names of the `file` resources that would be deleted.
+    /// Each group member has such a resource.
     async fn previewed_deletions(&self, submission: &Submission) -> Vec<String> {
         let (_, resources) = self.0.preview(submission).await;
         let deleted = resources.into_iter();
@@ -155,8 +156,10 @@ impl Fixture {
         sent.unwrap();
     }
 
-    /// Waits until the leader has processed all signals sent so far. The leader visits stacks in
-    /// creation order, so scaling a newer stack acts as a barrier.
+    /// Waits until the leader has processed all scaling signals sent so far.
+    ///
+    /// The leader processes stacks in creation order. This helper creates a new stack and signals
+    /// it. Once that stack has scaled, the signals of all older stacks have been processed too.
     async fn flush_signals(&self) {
         let name = format!("probe-{}", id());
         let probe = scaling_group(1).replace(
@@ -400,8 +403,8 @@ async fn cooldown_starts_when_scaling_ends() {
     stack
         .apply(&patch(&json!({ "delay": 4, "cooldown": 3 })))
         .await;
-    // This signal is accepted immediately. The update above would have started a cooldown only for
-    // a group created through the Heat API.
+    // No cooldown is active, so this signal scales the group immediately. A stack update starts a
+    // cooldown only for groups created through the Heat API, and this group was not.
     stack.signal("more").await;
     stack.wait_for(3, "converged").await;
     // The first signal was sent more than 3 s ago, but the cooldown began only when scaling ended.

@@ -7,7 +7,8 @@ use serde_json::{Value, json};
 use crate::heat_responses::{call, create_stack, until_status};
 use crate::service::TestServer;
 
-/// Builds a request for a stack with the given resources and `resource_registry.resources`.
+/// Builds the body of a Heat request for a stack of `resources`. `guards` holds per-resource
+/// settings such as hooks, and becomes the environment's `resource_registry.resources`.
 fn request(resources: Value, guards: Value) -> Value {
     json!({
         "template": { "heat_template_version": "2021-04-16", "resources": resources },

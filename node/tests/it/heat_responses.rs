@@ -378,8 +378,9 @@ async fn reads_during_deletion_return_ok_or_not_found() {
         ];
         let poll = async |(path, allowed): &(String, &[u16])| loop {
             let (status, response) = call(&world, &format!("GET {path}"), Value::Null).await;
-            // Tolerate a 503 unless it reports a concurrent change. On a busy machine, the member
-            // can stall for so long that it fails to confirm its leadership.
+            // On a busy machine, the member can stall, fail to confirm its leadership and return
+            // 503. Tolerate that. A 503 that blames a concurrent change to the stack must still
+            // fail the test.
             let text = response.to_string();
             let is_conflict =
                 text.contains("the stack changed") || text.contains("modified concurrently");

@@ -242,7 +242,8 @@ async fn command_above_feature_level_is_not_proposed() {
     let text = refused.to_string();
     assert!(text.contains("anneal cluster upgrade"), "{text}");
 
-    // The first release also supports the command that raises the level.
+    // Raising the feature level is itself a command, but is allowed at level 0 because the first
+    // release already supports it.
     eventually_async("the level is raised", async || {
         member.replica().raise_level().await.ok()
     })

@@ -173,8 +173,9 @@ async fn call_addressed_to_another_member_is_rejected() {
     let is_wrong_member =
         |status: &tonic::Status| status.message().contains("this is member 1 of cluster");
     assert!(is_wrong_member(&refused), "{refused}");
-    // A direct client request need not name the member that it is meant for. A request that another
-    // member forwarded is rejected if it names a different member.
+    // The check of the target member applies only to forwarded client requests. A direct request
+    // names no target and reaches argument validation. A forwarded request that names another
+    // member is rejected.
     let mut clients = StacksClient::new(channel(member.address()).await);
     let direct = clients.pause(StackVerbRequest::default()).await;
     assert_eq!(direct.unwrap_err().code(), Code::InvalidArgument);

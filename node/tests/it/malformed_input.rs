@@ -74,7 +74,8 @@ fn harm() -> impl Strategy<Value = Mutation> {
         4 => (any::<usize>(), any::<u8>()).prop_map(|(at, bit)| Mutation::Flip(at, bit)),
         1 => any::<usize>().prop_map(Mutation::Cut),
         1 => (any::<usize>(), any::<usize>()).prop_map(|(at, count)| Mutation::Drop(at, count)),
-        // Insert 0xff bytes to produce lengths and counts that exceed the input.
+        // Prefer 0xff for the inserted bytes. When decoded as a length or a count, such bytes give
+        // a value larger than the input.
         1 => (any::<usize>(), prop::collection::vec(prop_oneof![Just(0xff), any::<u8>()], 1..10))
             .prop_map(|(at, more)| Mutation::Insert(at, more)),
         1 => (any::<usize>(), any::<usize>()).prop_map(|(which, from)| Mutation::Append(which, from)),

@@ -1,4 +1,5 @@
-//! Tests layout caching and prefetching on a real member. Stacks count as large from 200 resources.
+//! Tests that a real member caches and prefetches the graph layouts of stack overviews. In these
+//! tests, a stack with 200 or more resources counts as large.
 
 use std::time::Duration;
 
@@ -96,8 +97,8 @@ async fn large_stack_is_prefetched_after_significant_growth() {
 
     let small = fixture.converge("small", 0..199).await;
     fixture.converge("before", 0..210).await;
-    // This change spans several log entries. Changes are processed in order, so once it converges,
-    // the previous two have been handled as well.
+    // Create a stack so large that its creation spans several log entries. Changes are processed in
+    // order, so waiting for `large` also waits for the changes to `small` and `before`.
     let large = fixture.converge("large", 0..1200).await;
     wait_for_prefetch(large, 1).await;
     assert_eq!(fixture.request_overview(large).await, (1, 1200));

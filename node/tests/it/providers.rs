@@ -10,8 +10,9 @@ use anneal_statemachine::id::{RequestId, Revision, StackId};
 use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
-/// Returns a template with a `Test::Rented` resource. `street` is the provider's location and `key`
-/// its credential.
+/// Returns a template with a `Test::Rented` resource and a configuration for its fake provider.
+/// `street` selects where the provider creates objects, like a region. `key` is the provider's
+/// credential.
 fn template(street: &str, key: &str, value: &str) -> String {
     format!(
         "
@@ -91,7 +92,8 @@ async fn new_credential_keeps_object_and_new_location_replaces_it() {
     change(Verb::Patch, "parameters: { key: third }").await;
     assert_eq!(world.take_calls(), []);
 
-    // The old object is deleted with the credential of its original location.
+    // Changing the provider's location from `main` to `side` replaces the object. The delete must
+    // still use `main` and the last credential for `main`, which is `third`.
     change(Verb::Update, &template("side", "fourth", "b")).await;
     let moved = [
         ("create", provider_config("side", "fourth")),

@@ -135,8 +135,8 @@ fn acknowledged(process: &mut KillOnDrop, kill_after: Option<usize>) -> Vec<u64>
     values
 }
 
-/// Asserts that all values up to `last` are present. At most one further command, which was in
-/// flight, may have been applied.
+/// Asserts that no acknowledged write was lost. `last` is the last acknowledged value. The replica
+/// may also hold `last + 1`, which may have been in flight when the process was killed.
 fn assert_recovered(replica: &Replica, last: u64) {
     let newest = newest_value(replica);
     assert!(

@@ -77,9 +77,9 @@ resources: {}
     };
     let violation = || ConstraintCheck::Refused("rejected by the test".to_owned());
 
-    // Change the stack while the first attempt is blocked in its constraint check. When the check
-    // then fails, the leader catches up with the log, notices the change and starts a second
-    // attempt.
+    // Make the leader process this request twice. Pause the first attempt in its constraint check,
+    // change the stack, and then fail the check. The leader notices that the stack has changed, and
+    // tries again instead of returning the failure.
     let retry = send();
     let first_attempt = pending.recv().await.unwrap();
     world.up_and_converge("web", &values(2)).await;

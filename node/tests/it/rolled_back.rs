@@ -87,8 +87,11 @@ impl StaleCopyFixture {
         }
     }
 
-    /// Commits an entry while the third member is down, then stops the second member and restores
-    /// its stale directory. Returns the first member, which is still running.
+    /// Makes the second member lose an entry that it has acknowledged.
+    ///
+    /// Stops the third member, and commits an entry on the other two. Then stops the second member
+    /// and replaces its data directory with an older copy. Returns the first member, which is still
+    /// running.
     async fn roll_back(&mut self) -> Member {
         self.members.pop().unwrap().shutdown().await.unwrap();
         let (first, second) = (&self.members[0], &self.members[1]);

@@ -408,8 +408,9 @@ async fn failed_resource_is_retried_on_request() {
     assert!(matches!(refused, Err(Error::NotFound(_))), "{refused:?}");
 }
 
-/// A large revision is staged and then applied in parts. A patch submitted in the meantime must see
-/// that revision's dependents and parameter uses.
+/// A large stack change is first stored (staged), and then applied over several log entries. A
+/// patch that arrives in the meantime must already take the whole change into account, including
+/// its dependencies and its uses of parameters.
 #[tokio::test(flavor = "multi_thread")]
 async fn large_stack_can_be_patched_while_staged_change_applies() {
     let world = TestServer::new().await;

@@ -71,7 +71,8 @@ impl ThreeMembers {
     }
 }
 
-/// Submits a stack in a single message, as used by clients for which streaming is expensive.
+/// Submits a stack in a single gRPC message instead of a stream. This form of the API serves
+/// clients for which streaming is expensive.
 async fn submit_single_message(address: &str, name: &str) -> v1::SubmitReply {
     let text = values(1);
     let whole = v1::SubmitWhole {
@@ -197,8 +198,8 @@ async fn client_survives_leader_loss_without_duplicates_or_missed_events() {
             seen.push((event.index, event.sequence));
         }
     }
-    // `seen` may lack the first event, because one item was read from the watch before the leader
-    // stopped.
+    // The watch must have delivered every listed event, except possibly the first. The test
+    // consumed one watch item before stopping the leader, and that item is not in `seen`.
     assert!(listed.ends_with(&seen) && listed.len() <= seen.len() + 1);
 }
 

@@ -368,7 +368,8 @@ async fn unhealthy_resource_is_replaced_and_check_is_recorded() {
         .await
     };
     assert_eq!(check().await.action_status, "complete");
-    // A synchronous check also records its result.
+    // A drift check that the client waits for must also update the stack's `action_status`. Delete
+    // the file, so that the check finds drift.
     std::fs::remove_file(&path).unwrap();
     let reply = world.client.check(&id(), &web()).await.unwrap();
     assert_eq!(reply.drifts.len(), 1);

@@ -486,8 +486,8 @@ async fn cursor_inside_deletion_entry_returns_history_gone() {
     while watch.cursor().is_none() {
         watch.next().await.unwrap();
     }
-    // An empty stack is removed by the entry that requests its deletion, so that entry has several
-    // events.
+    // Produce a log entry with several events. Deleting an empty stack does that, because a single
+    // entry both starts and completes the deletion.
     let (id, name) = (crate::service::id(), StackName::new("brief"));
     world.client.delete_stack(&id, &name, None).await.unwrap();
     let mut received = Vec::new();
@@ -583,8 +583,9 @@ async fn namespace_watch_reports_leftovers_of_deleted_stack() {
             .replica()
             .propose(CommandKind::Report { items: vec![item] })
     };
-    // Send a late report with a different physical id. This creates a new instance with the next
-    // id, whose probe then finds no object.
+    // Simulate an engine that reports a second object, `/another`, after the create has already
+    // finished. Anneal tracks that object as a new instance, with id `created.instance + 1`. An
+    // engine then finds that the object does not exist, which produces the `gone` event.
     let now = Cursor::through(world.member.replica().progress().1);
     late(created.instance, "/another").await.unwrap();
     let mut watch = world.client.watch(&web(), From::After(now), false);
@@ -595,9 +596,9 @@ async fn namespace_watch_reports_leftovers_of_deleted_stack() {
         .await
         .unwrap();
     until_event(&mut watch, "deleted").await;
-    // A late report briefly recreates the deleted stack to track the reported object. Once an
-    // engine probes the object, the stack and its events are removed. Retry until the watch starts
-    // in time to see the event.
+    // Now report an object after the stack was deleted. Anneal brings the stack back to track that
+    // object, and emits `id_kept`. As soon as an engine has checked the object, the stack and its
+    // events disappear again. The watch races with that removal, so retry until the watch wins.
     for _ in 0..50 {
         let cursor = Cursor::through(world.member.replica().progress().1);
         late(created.instance + 1, "/third").await.unwrap();
@@ -694,7 +695,8 @@ async fn read_during_deletion_returns_whole_stack_or_not_found() {
         }))
     });
     let readers: Vec<_> = readers.collect();
-    // An empty stack is removed by the entry that requests its deletion.
+    // Use a stack without resources. Deleting such a stack takes a single log entry, so the stack
+    // disappears abruptly while the readers are running.
     let text = template(
         "parameters: {size: {type: number, default: 1}}\noutputs: {size: {value: {get_param: size}}}",
     );

@@ -25,11 +25,12 @@ use crate::cluster::{FIRST_FAKE_MEMBER, config, register, start, until_leading, 
 /// Number of concurrent proposals.
 const PROPOSERS: u64 = 256;
 
-/// Number of entries committed while the restarting member is down. Exceeds the log retention.
+/// Number of entries to commit while a member is stopped. The log retains fewer entries than this,
+/// so the member must catch up from a checkpoint.
 const MISSED_ENTRIES: u64 = 4 * CHECKPOINT_ENTRIES;
 
-/// Number of entries between checkpoints. A tenth of this number is kept in the log after each
-/// checkpoint.
+/// Number of log entries between checkpoints. After each checkpoint, the log is purged down to
+/// `CHECKPOINT_ENTRIES / 10` entries.
 const CHECKPOINT_ENTRIES: u64 = 300;
 
 /// Maximum number of restarts while waiting for a checkpoint to be installed.

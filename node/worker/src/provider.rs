@@ -137,8 +137,8 @@ impl CancelOnDrop<'_> {
             call: self.id,
             why: reason.to_owned(),
         };
-        // Ignore a full queue, which means that the worker has stopped reading and will lose its
-        // lease.
+        // Drop the cancellation if the outbound queue is full. A full queue means that the worker
+        // has stopped reading messages, so its lease will expire anyway.
         let _ = self.calls.outbound.try_send(Message::Cancel(cancel));
     }
 }
@@ -153,8 +153,8 @@ impl Drop for CancelOnDrop<'_> {
     }
 }
 
-/// The provider for worker types. Without a connection (`calls` is `None`), it can only validate
-/// templates.
+/// Forwards provider calls to the external worker process that implements a resource type. If no
+/// worker is connected (`calls` is `None`), this provider can only validate templates.
 pub struct WorkerProvider {
     schemas: Vec<TypeSchema>,
     /// Names of the resource types for which the worker can read an object's current state.
@@ -256,8 +256,8 @@ impl Provider for WorkerProvider {
         &self.schemas
     }
 
-    /// Workers choose their own physical ids, which may not be unique. Two instances therefore
-    /// refer to the same object only if their ids, types and properties are all equal.
+    /// Defines when two equal physical ids refer to the same object. Workers choose their own ids,
+    /// which may not be unique, so the resource types and properties must be equal too.
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         match request.instance.properties {
             Some(properties) => IdScope::Shared {
@@ -337,7 +337,8 @@ impl Provider for WorkerProvider {
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         if !self.read.iter().any(|read| read == request.type_name) {
-            // The type does not implement reads, so report the stored state.
+            // The worker cannot read objects of this resource type. Assume that the object is
+            // unchanged, and return its last stored state.
             let prior = request.prior;
             let made = ObjectState {
                 physical_id: prior.physical_id.unwrap_or(&ctx.instance_id).to_owned(),
@@ -355,8 +356,8 @@ impl Provider for WorkerProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // Never called. `look` is overridden below, so that the worker itself finds the object
-        // after an interrupted call.
+        // Never called. The default `look` uses `look_up` to find an object after an interrupted
+        // call, but this provider overrides `look` to ask the worker instead.
         Ok(None)
     }
 
@@ -451,8 +452,9 @@ fn decode_failure(ctx: &CallContext, failure: proto::Failure) -> Failure {
     let verdict = match (failure.effect(), failure.left) {
         (failure::Effect::None, _) => FailureEffect::NothingDone,
         (failure::Effect::Left, left) => {
-            // The failed call left a partial object behind. If the worker's description of that
-            // object cannot be parsed, report an unknown outcome so that the instance is probed.
+            // The failed call left a partially created object, which the worker describes in
+            // `left`. If that description is invalid, report an unknown outcome, so that Anneal
+            // checks the object's actual state.
             let left = decode_object(ctx, left.unwrap_or_default());
             left.map_or(FailureEffect::Unknown, |left| {
                 FailureEffect::LeftBehind(Box::new(left))

@@ -147,9 +147,10 @@ pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     };
     schema.capabilities.cancellable = true;
     if !declared.reads {
-        // The worker cannot read objects of this type, so the only way to learn the outcome of an
-        // interrupted call is to repeat the call. Such a probe has side effects: it must be ordered
-        // like the original action, and must not overlap with related actions.
+        // After an interrupted call, Anneal normally reads the object to learn the outcome. The
+        // worker cannot read this type, so the call is repeated instead. A repeated call has side
+        // effects, so it must be ordered like the original action and must not overlap with related
+        // actions.
         schema.capabilities.finds = When::Never;
     }
     Ok(schema)

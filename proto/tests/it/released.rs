@@ -67,12 +67,13 @@ fn record(release: &Path) {
         .expect("failed to write the recording");
 }
 
-/// The protobuf package of the public API. The compatibility check compares field names, numbers
-/// and types in this package, but only numbers and types in the others.
+/// The protobuf package of the public API. Field numbers and types must stay the same across
+/// releases in every package. In this package, field names must stay the same too.
 const PUBLIC_PACKAGE: &str = "anneal.v1";
 
-/// Returns a line for each declaration that clients or peers depend on. File names are omitted, so
-/// declarations may move between files.
+/// Describes the protobuf messages, enums and services in the encoded `FileDescriptorSet`, as lines
+/// of text that can be compared between releases. The lines omit file names, so moving a
+/// declaration to another file is not a change.
 fn declarations(set: &[u8]) -> BTreeSet<String> {
     let set = FileDescriptorSet::decode(set).expect("failed to decode the descriptor set");
     let mut lines = BTreeSet::new();

@@ -16,9 +16,11 @@ const MAX_FILE_BYTES: u64 = 256 << 20;
 /// `timestamp` and `uuid` return a real value or an unknown value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
-    /// `timestamp`, `plantimestamp`, `uuid` and `bcrypt` are unknown.
+    /// The configuration is only being validated. The functions `timestamp`, `plantimestamp`,
+    /// `uuid` and `bcrypt` all return unknown values.
     Validate,
-    /// Only `plantimestamp` is known.
+    /// A plan is being computed. `plantimestamp` returns a real value, while `timestamp`, `uuid`
+    /// and `bcrypt` return unknown values.
     Plan,
     /// `timestamp`, `plantimestamp`, `uuid` and `bcrypt` all return real values.
     Console,
@@ -54,8 +56,9 @@ impl LocalHost {
         self
     }
 
-    /// Makes the root module appear to be at the absolute path `directory`. `abspath` returns paths
-    /// below `directory`, and reads of such paths are redirected to the real root module.
+    /// Makes the configuration's functions see the root module at the absolute path `directory`,
+    /// although its files are stored elsewhere. `abspath` returns paths under `directory`, and
+    /// reading such a path reads the corresponding real file.
     #[must_use]
     pub fn with_reported_directory(mut self, directory: impl Into<String>) -> Self {
         self.reported_directory = Some(directory.into());
@@ -78,7 +81,8 @@ impl LocalHost {
 
 impl Host for LocalHost {
     fn read_file(&self, path: &str) -> Result<Option<Vec<u8>>, String> {
-        // The kind is checked first, because opening a named pipe blocks.
+        // Check that the path is a regular file before opening it, because opening a named pipe
+        // would block.
         match self.file_kind(path)? {
             None => Ok(None),
             Some(FileKind::File) => {
@@ -148,7 +152,8 @@ impl Host for LocalHost {
 fn read(file: File) -> io::Result<Vec<u8>> {
     let mut contents = Vec::new();
     if file.metadata()?.len() <= MAX_FILE_BYTES {
-        // The reported size is wrong for a growing file, and for files in `/proc`.
+        // Enforce the limit while reading too. The size in the metadata is wrong for a growing file
+        // and for files in `/proc`.
         let size = file.take(MAX_FILE_BYTES + 1).read_to_end(&mut contents)?;
         if size as u64 <= MAX_FILE_BYTES {
             return Ok(contents);

@@ -132,8 +132,8 @@ impl Plugins {
         serde_json::to_value(selected).map_err(|error| error.to_string())
     }
 
-    /// Renews the open ephemeral resources whose providers have asked for a renewal by now. Returns
-    /// `false` if a renewal has failed. Must not run concurrently with a read.
+    /// Renews each open Terraform ephemeral resource whose renewal time, set by its provider, has
+    /// arrived. Returns `false` if a renewal has failed. Must not run concurrently with a read.
     pub fn renew_ephemerals(&self) -> bool {
         let sessions = self.plugins.values().flat_map(|it| it.sessions());
         let renewed = sessions.map(|it| self.runtime().block_on(it.renew_ephemerals()));

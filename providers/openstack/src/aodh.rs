@@ -72,7 +72,8 @@ struct Alarm {
     fields: AlarmFields,
 }
 
-/// Adds the `id` field that the shared lifecycle expects.
+/// Copies Aodh's `alarm_id` field to `id`, where the code shared by all resource types looks for an
+/// object's ID.
 fn with_id(mut alarm: Value) -> Value {
     if let Some(id) = alarm.get("alarm_id").cloned() {
         alarm["id"] = id;
@@ -184,8 +185,9 @@ impl ResourceType for Alarm {
         let name = url_encode(&physical_name(call.ctx));
         let mut alarms = list(call, &format!("q.field=name&q.op=eq&q.value={name}")).await?;
         if alarms.is_empty() {
-            // Search all alarms for the ownership tag. The resource may have been renamed since the
-            // interrupted create, in which case the alarm has another name.
+            // No alarm has the expected name. The name derives from the resource's name, which may
+            // have changed since the interrupted create. Search all alarms for the ownership tag
+            // instead.
             alarms = list(call, "").await?;
         }
         crate::object::tag::find_owned(self, call, None, &alarms).await
@@ -230,9 +232,9 @@ impl ResourceType for Alarm {
     }
 
     async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
-        // Alarm types have no `name` property, so adoption expects the resource's generated name in
-        // the description. In the returned JSON, replace each candidate's description with its name
-        // followed by its ownership tag.
+        // Adoption recognizes an object by its generated name. Alarm types have no `name` property,
+        // so adoption looks for that name in the description. Return each matching alarm with its
+        // description set to its name plus its ownership tag.
         let labelled = |mut alarm: Value| {
             let name = alarm["name"].as_str()?;
             let description = alarm["description"].as_str()?;

@@ -15,8 +15,10 @@ use crate::cloud::listing::{Collection, malformed};
 use crate::cloud::{Cloud, Service};
 use crate::object::{Call, ResourceType};
 
-/// Barbican's secrets. Here and in `CONTAINERS`, `Collection::key` names the field that holds an
-/// object's URL, such as `secret_ref`, instead of a JSON envelope.
+/// Barbican's collection of secrets.
+///
+/// `Collection::key` normally names the JSON field that wraps an object. Here and in `CONTAINERS`,
+/// it names the field that holds the object's URL, such as `secret_ref`.
 const SECRETS: Collection =
     Collection::plain(Service::KeyManager, "secrets", "secret_ref", "secrets");
 const CONTAINERS: Collection = Collection::plain(
@@ -124,8 +126,9 @@ async fn list(
     collection: Collection,
     name: Option<&str>,
 ) -> Result<Vec<Value>, Failure> {
-    // Barbican decodes the filter twice and uses it as an SQL pattern, so a name with one of these
-    // characters may not match itself.
+    // Do not filter on the server if the name contains `+`, `%` or a backslash. Barbican
+    // URL-decodes the filter twice and uses it as an SQL pattern, so the filter could miss an
+    // object with exactly this name.
     let filter = name.filter(|name| !name.contains(['+', '%', '\\']));
     let filter = filter.map_or_else(String::new, |name| format!("&name={}", url_encode(name)));
     let mut all: Vec<Value> = Vec::new();

@@ -45,11 +45,12 @@ pub(crate) use crate::cloud::service::Service;
 /// A session with a cloud, scoped to a region, project and user, together with its caches and rate
 /// limits.
 pub(crate) struct Cloud {
-    /// A trait object, to save build time. Otherwise the compiler would check every type within the
-    /// HTTP client for `Send` and `Sync` again in each of this crate's hundreds of async methods.
+    /// The session, behind a trait object to reduce build time. With the concrete type, each of
+    /// this crate's hundreds of async methods would make the compiler check the whole HTTP client
+    /// for `Send` and `Sync`.
     pub(crate) session: Box<dyn Deref<Target = Session> + Send + Sync>,
-    /// Describes the project and the configured region. Used in messages and stored as
-    /// `ObjectRecord::place`.
+    /// A human-readable description of the session's OpenStack project and configured region. Shown
+    /// in messages, and saved with each object in `ObjectRecord::place`.
     pub(crate) place: String,
     pub(crate) former_endpoints: FormerEndpoints,
     pub(crate) backoff: ReadBackoff,
@@ -152,9 +153,10 @@ impl Clouds {
     }
 }
 
-/// Returns the key under which a Keystone session is cached. If the namespace has a policy or
-/// secrets, the key includes the namespace, its secrets and its access rules. Rotating a secret or
-/// withdrawing host access therefore forces a new session.
+/// Returns the cache key for a Keystone session. The key is normally just `config`.
+///
+/// For an Anneal namespace with a policy or secrets, the key also includes the namespace's name,
+/// secrets and access rules. Rotating a secret or withdrawing host access then forces a new login.
 fn session_key(config: &Value, sandbox: &Sandbox) -> String {
     let Some(namespace) = sandbox.namespace() else {
         return config.to_string();
@@ -176,8 +178,9 @@ pub(crate) fn format_names(names: &[String]) -> String {
     names.join(", ")
 }
 
-/// Formats the value of [`ObjectRecord::place`](crate::object::ObjectRecord::place). The format
-/// must not change, because engines of release `4b966fbe` compare the exact string.
+/// Returns `project PROJECT, region REGION`, which is saved with each object as
+/// [`ObjectRecord::place`](crate::object::ObjectRecord::place). The format must not change, because
+/// older engines (release `4b966fbe`) compare the exact string.
 pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
     format!(
         "project {}, region {}",
@@ -186,9 +189,10 @@ pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>
     )
 }
 
-/// URLs from which the session's services are known to have moved. Anneal records the service URL
-/// with each object. If the object is later found at a different URL, the recorded URL is added to
-/// this set.
+/// Old URLs of OpenStack services that have moved.
+///
+/// Anneal stores the service's URL with each object. Finding the object at a different URL shows
+/// that the service has moved, so the stored URL is added to this set.
 #[derive(Default)]
 pub(crate) struct FormerEndpoints(Mutex<BTreeSet<(Service, String)>>);
 

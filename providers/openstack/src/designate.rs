@@ -113,7 +113,8 @@ async fn post(call: &Call<'_>, path: String, mut body: Values) -> Result<Value, 
         .await
 }
 
-/// Updates the fields in `body`. A new description receives the ownership tag.
+/// Updates a zone or record set with the fields in `body`. Anneal's ownership tag is stored in the
+/// description, so the tag is added again if `body` replaces the description.
 async fn update(
     call: &Call<'_>,
     collection: Collection,
@@ -381,8 +382,9 @@ impl ResourceType for RecordSet {
 
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
         let mut sets = record_sets(call, properties).await?;
-        // Adoption compares each candidate's name with the name in the template. Unless that name
-        // is fully qualified, strip the zone from the names that Designate reports.
+        // Adoption matches record sets by name. Designate reports full names such as
+        // `www.example.com.`, while the template may just say `www`. In that case, strip the zone
+        // so that the names match.
         if !declared_name(properties).is_some_and(|name| name.ends_with('.')) {
             for set in &mut sets {
                 let zone = format!(".{}", set["zone_name"].as_str().unwrap_or_default());

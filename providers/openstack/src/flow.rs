@@ -98,16 +98,19 @@ impl Flow<'_> {
         let name_only = BTreeSet::from(["name".to_owned()]);
         update_fields(self.kind, &self.call, &object, properties, &name_only)
             .await
-            // Report any failure as having had no effect, even if the rename may have succeeded.
-            // The object's ID is known, so repeating the rename is safe.
+            // Report every failure as `nothing_done`, even if the rename may have succeeded. The
+            // actual outcome does not matter, because a retry can safely rename the object again by
+            // its ID.
             .map_err(|failure| Failure::nothing_done(failure.class, failure.message))?;
         object["name"] = name.clone();
         Ok(object)
     }
 
-    /// Converts an error from a step that follows a successful create request, so that Anneal does
-    /// not lose track of the new object. The result either carries the object's ID or reports an
-    /// unknown outcome, which triggers a probe.
+    /// Adjusts a failure that occurred after the create request succeeded, so that Anneal does not
+    /// lose track of the new object.
+    ///
+    /// The returned failure either includes the object's ID, or reports an unknown outcome. An
+    /// unknown outcome makes Anneal search the cloud for the object before retrying.
     fn failure_after_create(
         &self,
         physical_id: &str,
@@ -136,13 +139,14 @@ impl Flow<'_> {
         }
     }
 
-    /// Returns digests of the stack's cloud configuration. Secrets are excluded, because a new
-    /// password does not change the object's location.
+    /// Returns digests of the provider settings that determine where the stack's objects are
+    /// located. Secrets are excluded, because changing a password does not move an object.
     fn config_digests(&self) -> PropertyDigests {
         PropertyDigests::of(&crate::location::declared(&self.call.ctx.config))
     }
 
-    /// Returns the record of an object whose creation never completed.
+    /// Builds an `ObjectRecord` for an object whose creation never completed. The record says where
+    /// the object is located, but lists no applied properties.
     fn incomplete_record(&self) -> ObjectRecord {
         ObjectRecord {
             place: self.call.cloud.place.clone(),
@@ -151,9 +155,9 @@ impl Flow<'_> {
         }
     }
 
-    /// Reconstructs the type-specific data (`record.own`) that an interrupted create never
-    /// recorded. The data is derived from the declared properties, `wanted`, assuming that every
-    /// follow-up request of the create took effect.
+    /// Fills in `record.own`, the data specific to the resource type, if a create was interrupted
+    /// before saving that data. The data is derived from the declared properties in `wanted`, as if
+    /// the create had run to completion.
     async fn with_type_data(
         &self,
         mut record: ObjectRecord,
@@ -426,8 +430,8 @@ impl Flow<'_> {
         Ok(())
     }
 
-    /// Returns whether `property` meets two conditions: changing the property may force a
-    /// replacement, and the service does not report its current value.
+    /// Returns whether a change to `property` could force a replacement, but cannot be detected
+    /// from `object` because the service does not report the property's value.
     fn is_hidden(&self, object: &Value, property: &str) -> bool {
         let known = self.call.schema.property(property);
         known.is_some_and(|known| known.update == OnChange::Depends)
@@ -484,8 +488,9 @@ impl Flow<'_> {
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };
-        // The caller intends an update, but no `ObjectRecord` exists, so Anneal does not manage
-        // this object. Read the object by ID and compare it directly with the declared properties.
+        // The caller plans to update an object that Anneal does not manage, so no `ObjectRecord`
+        // holds its last applied properties. Read the object by ID and compare it directly with the
+        // declared properties.
         if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && record.is_none())
             && let Some(properties) = aim.properties
         {
@@ -513,8 +518,8 @@ impl Flow<'_> {
                 self.build_result(&object, properties, Some(&record))
                     .await?
             }
-            // The interrupted action did not complete, so do not record its properties as applied.
-            // Keep the previous `ObjectRecord` as the starting point of the next update.
+            // The action was interrupted before it applied all its properties. Keep the old
+            // properties in the `ObjectRecord`, so that the next update still sees the differences.
             None => {
                 let record = self.with_type_data(record, aim.properties).await?;
                 self.build_result_with(&object, record).await?
@@ -529,8 +534,9 @@ impl Flow<'_> {
     }
 
     fn drifted(&self, object: &Value, record: &ObjectRecord) -> Vec<PropertyDifference> {
-        // Check drift only for properties whose applied value differs from the default. The other
-        // properties count as undeclared, and may be changed outside Anneal.
+        // Find the properties that were applied with a non-default value, by comparing with an
+        // empty property map. Only these are checked for drift. The others count as undeclared, so
+        // users may change them outside Anneal.
         let declared = record.changed(self.call.schema, &Values::new());
         let is_declared = |name: &str| declared.iter().any(|path| path.top() == Some(name));
         let differs = |(name, before): (&String, &Value)| {

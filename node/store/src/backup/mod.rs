@@ -30,8 +30,8 @@ pub fn write(replica: &Replica, data_dir: &Path, out: &mut impl Write) -> io::Re
         true => (Vec::new(), names::seal(replica)),
         false => (replica.read(names::qualified_names), Vec::new()),
     };
-    // Read the key file last, so that it contains every data key used by the encrypted rows and
-    // names.
+    // Read the key file only after exporting the rows and encrypting the stack names. If a key was
+    // rotated in the meantime, the backup then includes the new key too.
     let keys = match is_sealed {
         true => std::fs::read(data_dir.join("KEYS"))?,
         false => Vec::new(),

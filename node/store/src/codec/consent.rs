@@ -1,4 +1,5 @@
-//! Encoding of consent, approvals and held actions.
+//! Protobuf encoding of the data that controls destructive actions: the actions that a user has
+//! permitted (consent), approvals, and actions that are waiting for approval.
 
 use std::sync::Arc;
 

@@ -15,8 +15,8 @@ use super::{DecodeError, record};
 
 /// Column family of the rows that are loaded in full at startup to rebuild the in-memory state.
 pub const STATE: &str = "state";
-/// Column family of definitions and blobs, keyed by digest. Definition bodies are not kept in
-/// memory.
+/// Column family of resource definitions and of blobs (parts of a stack's source), keyed by the
+/// digest of their content. The bodies of definitions are not kept in memory.
 pub const CONTENT: &str = "content";
 /// Column family of instance attributes, properties and private data. These rows are read on
 /// demand, and never by the state machine.

@@ -63,11 +63,12 @@ impl From<DecodeError> for std::io::Error {
     }
 }
 
-/// Decodes a stored message, rejecting any message that has unknown fields.
+/// Decodes a stored protobuf message, and fails if the message has unknown fields.
 ///
-/// Protobuf decoders skip unknown fields, and a replica that dropped such data would diverge from
-/// the other replicas. Writers always use the minimal encoding, so a difference between the input
-/// length and the re-encoded length reveals skipped fields.
+/// Protobuf decoders silently skip unknown fields, which would make this replica diverge from the
+/// others. To detect skipped fields, this function compares the input's length with the decoded
+/// message's encoded length. Writers always use the minimal encoding, so the lengths are otherwise
+/// equal.
 pub fn decode_strict<M: Message + Default>(bytes: impl Buf) -> Result<M, DecodeError> {
     let length = bytes.remaining();
     let message = M::decode(bytes)?;

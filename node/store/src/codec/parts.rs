@@ -15,8 +15,8 @@ use bytes::Bytes;
 use super::{DecodeError, required, signal};
 
 pub(super) fn digest(digest: &Digest) -> Bytes {
-    // Use `from_owner`, because protobuf encoding clones this field. Cloning a `Bytes` from
-    // `copy_from_slice` would cause a second allocation.
+    // Protobuf encoding clones this `Bytes`. With `from_owner`, the clone needs no allocation. With
+    // `copy_from_slice`, the first clone would allocate again.
     Bytes::from_owner(digest.0)
 }
 

@@ -76,8 +76,9 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
     })
 }
 
-/// Converts an ID scope to protobuf. The default scope is omitted, so that reports and rows without
-/// a scope keep their original encoding.
+/// Converts an `IdScope`, the location and account that an object's ID belongs to, to protobuf.
+/// Returns `None` for the default scope, so that unscoped reports and rows encode to the same bytes
+/// as before scopes existed.
 pub(super) fn id_scope(scope: IdScope) -> Option<proto::IdScope> {
     let IdScope { location, account } = scope;
     scope

@@ -107,8 +107,8 @@ pub struct PeerConnection {
     level: ClusterLevel,
     channel: Result<Channel, String>,
     purpose: Purpose,
-    /// Number of consecutive failed attempts to open a stream to the peer. Withholding an encrypted
-    /// checkpoint that the peer cannot read also counts as a failure.
+    /// Number of consecutive failed attempts to open a stream to the peer. Also incremented when a
+    /// checkpoint is not sent because the peer cannot read encrypted checkpoints.
     failures: u32,
 }
 
@@ -147,8 +147,9 @@ impl PeerConnection {
             .map_err(|status| unreachable(&status))?;
         let admitted = self.level.admit(advertised_level(opened.metadata()));
         admitted.map_err(|error| too_old(&error))?;
-        // The peer supports the cluster's feature level, so let the stream start sending entries.
-        // Ignore a send error: a heartbeat stream does not wait for this signal.
+        // The append stream holds back its entries until the peer is known to support the cluster's
+        // feature level. Signal that the check has passed. A heartbeat stream does not wait for
+        // this signal, so ignore a send error.
         let _ = level_ok_tx.send(());
         Ok(opened.into_inner())
     }

@@ -16,17 +16,20 @@ const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(2);
 pub struct PeerInfo {
     pub cluster_id: String,
     pub member_id: u64,
-    /// Identifies the peer's process. 0 if the peer's release does not report the value.
+    /// A number that changes each time the peer's process starts. 0 if the peer's release does not
+    /// report the number.
     pub process: u64,
-    /// A fingerprint that distinguishes the peer's machine from clones with the same host id. Only
-    /// set by `identify`.
+    /// A fingerprint of the peer's machine. Cloned machines can share a host id, and the
+    /// fingerprint tells them apart. Only set by `identify`.
     pub machine: String,
     /// Whether the peer's cluster has a leader. Only set by `identify`.
     pub has_leader: bool,
     /// Whether the peer's cluster is paused. Only set by `identify`.
     pub is_paused: bool,
-    /// The peer's list of members, with their addresses and acknowledged Raft state. `None` in the
-    /// result of `identify`, or if the peer's release predates rosters.
+    /// The peer's roster: a list of all members, with the address of each member and the Raft vote
+    /// and log index that it has acknowledged.
+    ///
+    /// `None` in the result of `identify`, or if the peer's release is too old to send a roster.
     pub roster: Option<RosterMessage>,
 }
 
@@ -48,7 +51,8 @@ pub async fn identify(channels: &Channels, address: &str) -> Result<PeerInfo, St
     })
 }
 
-/// Returns an admission client for `address`. The member's ID does not need to be known.
+/// Returns a client for the `Admission` gRPC service of the member at `address`. This service can
+/// be called without knowing the member's ID.
 pub fn connect_admission(
     channels: &Channels,
     address: &str,

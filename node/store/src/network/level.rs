@@ -21,8 +21,8 @@ impl ClusterLevel {
         self.0.store(level, Ordering::Release);
     }
 
-    /// Checks that a peer supporting levels up to `known` can take part in the cluster. Releases
-    /// that report no level count as level 0.
+    /// Checks that a peer's release is new enough for the cluster. `known` is the highest feature
+    /// level that the peer supports, or 0 if the peer reports no level.
     ///
     /// # Errors
     ///
@@ -47,7 +47,8 @@ pub struct UnsupportedLevel {
 }
 
 impl UnsupportedLevel {
-    /// Fails if a release that supports levels up to `known` is too old for level `cluster`.
+    /// Fails if a release is too old for the cluster. `cluster` is the cluster's feature level, and
+    /// `known` is the highest level that the release supports.
     pub(crate) fn check(cluster: u32, known: u32) -> Result<(), Self> {
         match known < cluster {
             true => Err(Self { cluster, known }),

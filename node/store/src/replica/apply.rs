@@ -50,8 +50,9 @@ impl ApplyBatch<'_> {
                 ApplyResponse(None)
             }
             DecodedPayload::Command(mut command) => {
-                // Concurrent proposers can append timestamps out of order. Clamp them so that state
-                // time never decreases.
+                // Commands are timestamped before they enter the log, so concurrent commands can
+                // arrive out of order. Raise an older timestamp to the latest value, so that the
+                // state machine's clock never runs backwards.
                 let now = command.stamp.state_ms.max(state.position.state_ms);
                 command.stamp.state_ms = now;
                 state.position.state_ms = now;
@@ -123,8 +124,10 @@ impl ApplyBatch<'_> {
         Ok(applied.outcome)
     }
 
-    /// Handles a change of the feature level. Raises the data directory's format version before the
-    /// new rows reach the disk, so that an older release never opens them.
+    /// Updates `position` if the cluster's feature level has changed.
+    ///
+    /// An older release must not open rows written at the new level. This method therefore raises
+    /// the data directory's format version before those rows reach the disk.
     fn track_feature_level(
         &self,
         machine: &StateMachine,
@@ -141,11 +144,11 @@ impl ApplyBatch<'_> {
         Ok(())
     }
 
-    /// Stores the log index at which a stack was removed, so that clients that read the namespace's
-    /// events can detect the gap.
+    /// Records that a stack was removed at the log entry `index`. A client that reads the
+    /// namespace's events can then detect that the stack's events are missing.
     ///
-    /// Also deletes the stack's events, unless a record of the deleted stack is kept
-    /// (`is_retained`). The events then stay until that record is removed or they expire.
+    /// Also deletes those events, unless `is_retained` is set. That flag means that a record of the
+    /// deleted stack is kept. The events then stay until they expire or the record is removed.
     fn record_stack_removal(
         &mut self,
         stack: StackId,

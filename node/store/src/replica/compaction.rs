@@ -30,9 +30,9 @@ pub struct LogLimits {
 
 impl Default for LogLimits {
     fn default() -> Self {
-        // Checkpoints can be infrequent, because a long log costs little. A restart replays only
-        // the entries since the rows were last flushed, and streaming a gigabyte of log takes a few
-        // seconds even at full load.
+        // Take checkpoints rarely, because a long log costs little. A restart does not replay the
+        // whole log, only the entries since the rows were last flushed. Sending a gigabyte of log
+        // to another member takes a few seconds, even at full load.
         Self {
             checkpoint_bytes: 256 << 20,
             checkpoint_entries: 200_000,
@@ -73,11 +73,13 @@ pub(super) async fn run(replica: Replica, limits: LogLimits) {
     }
 }
 
-/// Returns whether another checkpoint may be requested. `checkpoint` is the index of the newest
-/// checkpoint. `last_request` holds that index, and the time, when the previous request was made.
+/// Returns whether to allow another checkpoint request.
 ///
-/// A request is allowed after `CHECKPOINT_RETRY_DELAY`, or as soon as any new checkpoint exists,
-/// even if Raft had started that checkpoint before the previous request.
+/// `checkpoint` is the log index of the newest checkpoint. `last_request` is `(newest checkpoint
+/// index, time)` as of the previous request.
+///
+/// A request is allowed once `CHECKPOINT_RETRY_DELAY` has passed or a new checkpoint exists. That
+/// checkpoint need not be the result of the previous request.
 fn is_due(last_request: Option<(u64, Instant)>, checkpoint: u64, now: Instant) -> bool {
     last_request.is_none_or(|(before, at)| {
         before != checkpoint || now.duration_since(at) >= CHECKPOINT_RETRY_DELAY
@@ -97,8 +99,9 @@ mod tests {
             !is_due(last_request, 100, now),
             "the requested checkpoint is still being built"
         );
-        // A newer checkpoint (index 200) has appeared, so another may be requested at once. Raft
-        // may have started that checkpoint earlier and ignored the last request.
+        // The newest checkpoint has moved from index 100 to 200, so a new request is allowed at
+        // once. The previous request may never be served, because Raft ignores requests while it
+        // builds a checkpoint.
         assert!(is_due(last_request, 200, now));
         assert!(is_due(last_request, 100, now + CHECKPOINT_RETRY_DELAY));
     }

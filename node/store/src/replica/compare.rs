@@ -1,7 +1,7 @@
 //! Detects diverged replicas by comparing state digests between members.
 //!
-//! The voters determine the correct digest, as with every other decision in the log. A member that
-//! has diverged shuts down so that it stops acting on incorrect state.
+//! The digest on which the voting members agree counts as correct. A member with a different digest
+//! shuts down, so that it stops acting on incorrect state.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -11,8 +11,9 @@ use std::{
 use super::{Replica, machine::AppliedState};
 use crate::digest::Digests;
 
-/// Average interval between digest requests, per member of the cluster. A larger cluster polls
-/// proportionally less often, so that each member receives requests at a constant rate.
+/// Multiplied by the number of members, gives the average interval at which a member requests its
+/// peers' state digests. The rate of requests that each member receives thus does not grow with the
+/// cluster.
 const POLL_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(500);
 
 /// The state digests reported by one member.
@@ -89,9 +90,9 @@ fn compare_reports(
         for (member, digest) in at_index {
             let differs_at = comparison.checked.entry(member).or_default();
             *differs_at = match digest == agreed {
-                // Clear any mismatch at an earlier index. Diverged digests never match again on
-                // their own, so the member must have replaced its state with a checkpoint since
-                // then.
+                // The member's digest matches at this index, so forget any earlier mismatch. A
+                // diverged state never matches again by itself, so the member must have installed a
+                // checkpoint in between.
                 true => None,
                 false => differs_at.or(Some(index)),
             };
@@ -128,8 +129,8 @@ impl Replica {
             Some((*id, digests.collect::<Digests>()))
         });
         let responses = futures_util::future::join_all(requests).await;
-        // Read this member's digests only after the peers have responded. Installing a checkpoint
-        // in the meantime would have made an earlier copy outdated.
+        // This member may install a checkpoint while it waits for the peers, which would invalidate
+        // its digests. Read them only now that the peers have responded.
         let own = self.digests();
         let newest = own.keys().next_back().copied();
         let responses = responses.into_iter().flatten();

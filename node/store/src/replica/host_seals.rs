@@ -1,7 +1,7 @@
-//! Keys with which this member's providers encrypt their host-local records.
+//! Holds the keys with which providers encrypt the records that they store on this host.
 //!
-//! The keys are stored on the replica because every caller of a provider already has access to the
-//! replica.
+//! The keys are part of `Replica` for convenience: all code that calls a provider already has a
+//! `Replica`.
 
 use anneal_seal::Seals;
 
@@ -15,7 +15,7 @@ impl Replica {
         let _ = self.inner.host_seals.set(seals);
     }
 
-    /// Returns the keys for encrypting host-local records.
+    /// Returns the keys with which providers encrypt the records that they store on this host.
     pub fn host_seals(&self) -> Seals {
         self.inner.host_seals.get().cloned().unwrap_or_default()
     }

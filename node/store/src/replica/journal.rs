@@ -8,7 +8,7 @@ use anneal_statemachine::{
     row::RowKey,
 };
 
-/// Maximum number of writes in the journal. A full journal takes 3 MiB.
+/// Maximum number of recent row writes that `WriteJournal` remembers. This many records take 3 MiB.
 const MAX_WRITES: usize = 1 << 17;
 
 /// The resource or instance to which a written or deleted database row belongs.
@@ -21,7 +21,7 @@ pub enum RowOwner {
 pub(super) struct WriteJournal {
     /// The writes with their log indexes, oldest first.
     writes: VecDeque<(u64, RowOwner)>,
-    /// The log index after which `writes` is complete. Writes at or before this index may be
+    /// `writes` holds every write after this log index. Writes at or before the index may be
     /// missing.
     complete_after: u64,
 }

@@ -15,18 +15,19 @@ use tokio::sync::watch;
 use super::{LeaderHint, RaftHandle, machine::SharedState, roster::Roster};
 use crate::types::{LeadershipId, LogId, TypeConfig};
 
-/// A single period of leadership by this member, starting at its first applied entry.
+/// An uninterrupted period in which this member is the leader. The period starts when the member
+/// applies its first entry as leader.
 ///
-/// Proposals bound to a `Leadership` fail once the period ends, even if this member is elected
-/// again.
+/// A proposal made with a `Leadership` fails once that period has ended, even if this member has
+/// been elected again.
 #[derive(Clone, Debug)]
 pub struct Leadership {
     /// Unique identifier of this period of leadership.
     pub id: LeadershipId,
     /// Local time at which the leadership began.
     pub since: Instant,
-    /// The state machine's clock (state time) at the last command before this member became leader,
-    /// in milliseconds. Tests advance this value with `skip_ms`.
+    /// Starting value of the state machine's clock for this leadership, in milliseconds. Taken from
+    /// the last command before this member became leader. Tests advance the value with `skip_ms`.
     base_ms: Arc<AtomicU64>,
 }
 
@@ -39,16 +40,19 @@ impl PartialEq for Leadership {
 impl Eq for Leadership {}
 
 impl Leadership {
-    /// Returns the current state time in milliseconds: the last timestamp in the log when this
-    /// leadership began, plus the monotonic time elapsed since.
+    /// Returns the current reading of the state machine's clock, in milliseconds. The clock resumes
+    /// from the last timestamp in the log when this member becomes leader, and then advances with
+    /// the local monotonic clock.
     pub fn state_ms(&self) -> u64 {
         let elapsed_ms = self.since.elapsed().as_millis();
         self.base_ms.load(Ordering::Relaxed)
             + u64::try_from(elapsed_ms).expect("elapsed milliseconds fit in a u64")
     }
 
-    /// Moves the state time forward. For tests only: a jump also shortens the grace periods in
-    /// which Anneal waits because an interrupted provider call may still take effect.
+    /// Advances the state machine's clock by `ms` milliseconds.
+    ///
+    /// For tests only. An interrupted provider call may still take effect, so Anneal waits for a
+    /// grace period afterwards. Advancing the clock cuts that wait short.
     pub fn skip_ms(&self, ms: u64) {
         self.base_ms.fetch_add(ms, Ordering::Relaxed);
     }
@@ -97,10 +101,10 @@ impl LeadershipView {
     }
 }
 
-/// Keeps `view` in sync with Raft's metrics until Raft stops.
+/// Publishes the current leader in `view`, based on openraft's metrics, until Raft stops.
 ///
-/// The data metrics change with every entry, so they are only watched while a newly elected leader
-/// waits to apply its first entry.
+/// openraft's `data_metrics` channel fires for every log entry. This task therefore watches that
+/// channel only while a newly elected leader waits to apply its first entry.
 pub(super) async fn track(
     raft: RaftHandle,
     shared: Arc<SharedState>,

@@ -21,8 +21,10 @@ use anneal_statemachine::{
 use super::{LeadershipView, ProposeError, Replica, StartError};
 use crate::{codec, network::ClusterLevel, types::Entry};
 
-/// Upper and lower bound on the interval at which the leader polls the members' supported levels
-/// while an upgrade is possible. Within these bounds, the interval is a tenth of the upgrade delay.
+/// The `[maximum, minimum]` polling interval for automatic upgrades.
+///
+/// While an upgrade is possible, the leader regularly asks each member which feature level it
+/// supports. The interval is a tenth of the upgrade delay, clamped to these limits.
 const POLL_INTERVAL_LIMITS: [Duration; 2] = [Duration::from_secs(10), Duration::from_millis(200)];
 
 /// The release and alarms reported by a member.
@@ -170,15 +172,15 @@ impl Replica {
         Ok(level)
     }
 
-    /// Raises the data directory's format version if any of `entries` raises the feature level.
-    /// Must be called before the entries are appended.
-    ///
-    /// An older release could otherwise open the log and apply the subsequent entries under its own
+    /// Raises the data directory's format version if any of `entries` raises the cluster's feature
+    /// level. This locks out older releases, which would apply the later entries with outdated
     /// rules.
+    ///
+    /// Must be called before the entries are appended to the log.
     pub(crate) fn prepare_for_levels(&self, entries: &[Entry]) -> io::Result<()> {
         let levels = entries.iter().filter_map(codec::level_raised_by);
-        // Ignore unsupported levels here. Applying such an entry stops the member with a clear
-        // error.
+        // Ignore feature levels that are too new for this release. The member stops with a clear
+        // error later, when it applies the entry that sets such a level.
         match levels.filter(|level| *level <= NEWEST).max() {
             Some(level) => self.inner.shared.format_marker().raise(level),
             None => Ok(()),
@@ -186,9 +188,9 @@ impl Replica {
     }
 
     async fn propose_level(&self, level: u32) -> Result<(), RaiseError> {
-        // Raise the data directory's format version before appending the entry, so that an older
-        // release cannot open a log that uses the new level. Followers do the same in
-        // `prepare_for_levels`.
+        // An older release must not open a log that uses the new feature level. Lock such releases
+        // out by raising the data directory's format version before proposing the level. Followers
+        // do the same in `prepare_for_levels`.
         let marked = self.inner.shared.format_marker().raise(level);
         marked.map_err(|error| RaiseError::Storage(error.to_string()))?;
         self.propose(CommandKind::FeatureLevel { level }).await?;
@@ -196,10 +198,10 @@ impl Replica {
         Ok(())
     }
 
-    /// Proposes the initial settings and the newest feature level for a newly bootstrapped cluster.
+    /// Proposes the first log entries of a new cluster: its settings, and the newest feature level.
     ///
-    /// Recording the settings makes the log self-contained. A new cluster has no older release to
-    /// roll back to, so the level is raised immediately.
+    /// With the settings in the log, replaying the log needs no other input. The level is raised
+    /// immediately because a new cluster has no older release to downgrade to.
     pub(super) async fn propose_initial_entries(
         &self,
         settings: Settings,
@@ -246,12 +248,12 @@ impl Replica {
         let is_embedded = nodes
             .next()
             .is_some_and(|(_, node)| node.address.is_empty());
-        // The delay gives the operator time to downgrade to an older release. Skip the delay in two
-        // cases: the data directory's format version is already too new for older releases, or the
-        // only member is embedded (has no listen address).
+        // The delay gives the operator time to downgrade to an older release. Skip the delay if
+        // older releases already cannot open the data directory, or if the only member is embedded
+        // (has no listen address).
         //
-        // The first case does not apply to an encrypted directory. Encryption also raises the
-        // format version, but only on this member.
+        // Ignore the format version of an encrypted directory. Encryption raises the version on
+        // this member only, so the other members could still be downgraded.
         let is_encrypted = self.checkpoints().seals().is_on();
         let format_raised =
             !is_encrypted && self.inner.shared.format_marker().level() > self.level().get();
@@ -329,7 +331,8 @@ mod tests {
         assert_eq!(next(&[Some(1), Some(1)], 0), Ok(1));
         assert_eq!(next(&[Some(1), Some(3), Some(2)], 0), Ok(1));
         assert_eq!(next(&[Some(1), Some(1)], 1), Ok(1));
-        // An unreachable member does not block if no other member supports a higher level.
+        // The cluster is already at the highest level that any reachable member supports. No
+        // upgrade is pending, so the unreachable member (`None`) causes no error.
         assert_eq!(next(&[Some(1), None], 1), Ok(1));
         assert!(next(&[Some(1), None], 0).is_err());
     }

@@ -234,7 +234,9 @@ impl SharedState {
             );
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
-        // Raise the directory's format first, so that an older release never opens the new state.
+        // The checkpoint may use a higher feature level. Check that this release supports the
+        // level. Then raise the data directory's format version before installing, so that an older
+        // release never opens the new state.
         UnsupportedLevel::check(checkpoint.position().level, NEWEST).map_err(io::Error::other)?;
         self.format_marker.raise(checkpoint.position().level)?;
         let before = self.read(|state| state.store.clone());
@@ -408,8 +410,8 @@ mod tests {
         RaftMachine { shared }
     }
 
-    /// Returns an entry that registers an engine. The entry's index becomes the engine's
-    /// incarnation.
+    /// Returns a log entry that registers an engine. Applying the entry stores `index` as the
+    /// engine's incarnation, the number that identifies this registration.
     fn register_engine_entry(index: u64) -> Entry {
         let engine = RegisterEngine {
             member: 1,

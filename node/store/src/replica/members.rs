@@ -153,13 +153,13 @@ impl Replica {
         self.roster().record_acknowledged(leadership, matched)
     }
 
-    /// Adds a learner, or updates the address of an existing member.
+    /// Adds a new member as a learner, or updates the address of an existing member.
     ///
-    /// `must_exist` is set for a member that joined earlier. If it is no longer in the membership,
-    /// it was removed and cannot rejoin under its old ID.
+    /// Set `must_exist` if the member has joined before. The call then fails if the member has
+    /// since been removed, because a removed member cannot rejoin under its old ID.
     ///
-    /// The change runs in its own task, so that a cancelled request cannot add a member without an
-    /// audit record.
+    /// The change runs in a separate task. Otherwise, cancelling the request could add the member
+    /// but skip the audit record.
     pub async fn add_or_update_member(
         &self,
         member_id: u64,
@@ -305,8 +305,9 @@ impl Replica {
             self.prepare_voter_removal(member_id).await?;
             self.audit_membership_change("remove", member_id, &node)
                 .await?;
-            // Set `becomes_voter`, which a demotion clears. If this change is interrupted, the next
-            // leader uses the flag to tell a removal from a demotion.
+            // If this change is interrupted, the next leader must know whether to finish a removal
+            // or a demotion. Record that in `becomes_voter`: `true` for a removal, `false` for a
+            // demotion.
             self.set_becomes_voter(member_id, node, true).await?;
             self.change_membership(ChangeMembers::RemoveVoters(ids), false)
                 .await
@@ -482,11 +483,12 @@ impl Replica {
     }
 }
 
-/// Returns whether the voters that a joint config drops should stay on as learners, which is the
-/// case for a demotion but not for a removal.
+/// Returns whether the voters that are leaving in a joint membership change should remain as
+/// learners. Demoted voters remain. Removed voters must not remain, or they would be promoted
+/// again.
 ///
-/// The two are told apart by `becomes_voter`: a demotion clears it beforehand, and a removal sets
-/// it. A removed voter must not stay on, or it would be promoted again.
+/// The `becomes_voter` flag tells the two cases apart. The flag is cleared before a demotion and
+/// set before a removal.
 fn retains_leaving_voters(membership: &Membership) -> bool {
     let joint = membership.get_joint_config();
     let Some((stay, before)) = joint.split_last() else {
@@ -519,8 +521,9 @@ fn is_voter(metrics: &Metrics, member_id: u64) -> bool {
         .any(|id| id == member_id)
 }
 
-/// Runs the leader's membership maintenance until Raft stops: completes joint configs left by an
-/// earlier leader, and promotes learners that have caught up.
+/// Background task that runs until Raft stops. While this member is the leader, the task promotes
+/// learners that have caught up, and finishes any membership change that an earlier leader left in
+/// a joint configuration.
 pub(super) async fn run(replica: Replica) {
     let mut view = replica.leadership();
     loop {
@@ -535,7 +538,8 @@ pub(super) async fn run(replica: Replica) {
         let membership = metrics.membership_config.membership();
         if membership.get_joint_config().len() > 1 {
             let _guard = replica.inner.membership.lock().await;
-            // An empty change, which only transitions from the joint config to a uniform config.
+            // An interrupted membership change has left Raft in a joint configuration. Submitting
+            // an empty change makes Raft complete the transition.
             let empty_change = ChangeMembers::AddVoterIds(BTreeSet::new());
             let retain = retains_leaving_voters(membership);
             if let Err(error) = replica.change_membership(empty_change, retain).await {

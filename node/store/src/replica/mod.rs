@@ -101,8 +101,9 @@ struct ReplicaInner {
     activity: Activity,
     /// See [`Replica::host_seals`].
     host_seals: OnceLock<Seals>,
-    /// Reference point for converting openraft timestamps to `Instant`: a reading of each clock,
-    /// taken at nearly the same time. The `Instant` is never the later of the two.
+    /// Readings of openraft's clock and of the standard clock, taken at nearly the same time. Used
+    /// to convert openraft timestamps to `Instant`. The standard clock is read first, so a
+    /// converted time is never too late.
     anchor: (InstantOf<TypeConfig>, Instant),
 }
 
@@ -172,8 +173,8 @@ impl Replica {
         self.inner.shared.read(|state| state.position.state_ms)
     }
 
-    /// Estimates the current state time in milliseconds by adding the time elapsed since the last
-    /// applied command.
+    /// Estimates the current reading of the state machine's clock, in milliseconds: the timestamp
+    /// of the last applied command, plus the local time elapsed since.
     pub fn state_ms_now(&self) -> u64 {
         self.inner.shared.read(|state| {
             let passed = state.last_applied_at.elapsed().as_millis();

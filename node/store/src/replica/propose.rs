@@ -49,10 +49,11 @@ const QUORUM_CHECK_INTERVAL: Duration = Duration::from_millis(250);
 
 /// Maximum size of an encoded command.
 ///
-/// An entry that does not fit into a gRPC message could never be replicated, and would block all
-/// later entries. The limit is large enough for a resource with a 16 MiB scalar (the template size
-/// limit) that is stored twice, as definition and as source. It also leaves room for the rest of
-/// the message.
+/// A command must fit into a gRPC message, with room to spare for the other fields. A larger entry
+/// could never be replicated, and would block all later entries.
+///
+/// A template can contain a value of up to 16 MiB. A command stores such a value twice, in the
+/// resource's definition and in its source, so the limit must exceed 32 MiB.
 pub const COMMAND_BYTES: usize = 40 << 20;
 const _: () = assert!(COMMAND_BYTES + (16 << 20) <= MAX_MESSAGE_BYTES);
 

@@ -166,8 +166,9 @@ impl Replica {
         if metrics.state.is_leader() && voters.eq([metrics.id]) {
             return Some(Instant::now());
         }
-        // Convert from Raft's clock using a fixed reference point. The same acknowledgement then
-        // always maps to the same instant, which is never later than the true time.
+        // Convert openraft's timestamp to an `Instant`, using a stored reading of both clocks.
+        // Because that reading is fixed, the same acknowledgement always yields the same `Instant`.
+        // The result is never later than the true time.
         let (raft_anchor, anchor) = self.inner.anchor;
         metrics
             .last_quorum_acked

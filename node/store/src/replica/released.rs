@@ -36,7 +36,8 @@ const MAX_REPORTED_ROWS: usize = 5;
 /// Row values keyed by column family and row key.
 type Rows = BTreeMap<(&'static str, Vec<u8>), Vec<u8>>;
 
-/// The rows that a release had written at shutdown, and their applied index.
+/// A test fixture: the rows that an earlier release left on disk at shutdown, and the index of the
+/// last log entry that the release had applied.
 struct RecordedState {
     index: u64,
     rows: Rows,
@@ -190,9 +191,9 @@ async fn explain(
     differ: &[&(&'static str, Vec<u8>)],
 ) -> io::Result<String> {
     let mut replay = Replay::new(log)?;
-    // Choose a fallback log index to report for each row that the replay never writes. An event's
-    // key contains the index of the entry that should have emitted the event. Other rows get
-    // `u64::MAX`.
+    // The report names the log entry that last changed each differing row. The replay may never
+    // write a row, so start with a default. For an event row, use the log index in its key. For
+    // other rows, use `u64::MAX`.
     let missing = differ.iter().map(|(family, key)| match *family {
         key::EVENTS => key::decode_event(key).map_or(u64::MAX, |(_, index, _)| index),
         _ => u64::MAX,

@@ -21,12 +21,12 @@ use crate::{
     types::{LeadershipId, MemberNode, Membership},
 };
 
-/// The Raft state that a member has acknowledged to its peers: its latest vote, and the last log
-/// index that the member acknowledged to that vote's leader.
+/// The Raft state that a member has confirmed to its peers: its latest vote, and the last log index
+/// that it acknowledged to the leader in that vote.
 ///
-/// A member's `Promise` never decreases, because votes never go backwards and a leader never
-/// replaces entries acknowledged during its own term. A decrease therefore reveals that the
-/// member's files were rolled back.
+/// This value only ever increases. Votes never go backwards, and a leader never replaces entries
+/// that were acknowledged in its own term. A decrease therefore means that the member's files were
+/// replaced by an older copy.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Promise {
     /// Raft term of the vote.
@@ -50,8 +50,8 @@ pub struct Sighting {
 }
 
 impl Sighting {
-    /// Merges in a peer's record of the same member, keeping the most recent address and the higher
-    /// `Promise`.
+    /// Merges `received`, a peer's record of the same member, into this record. Keeps the address
+    /// from the member's most recent start, and the newer acknowledged Raft state.
     fn merge(&mut self, received: Self) -> RosterChange {
         let before = self.clone();
         if received.process > self.process || self.address.is_empty() {
@@ -84,9 +84,10 @@ pub struct RolledBack {
     pub member_id: u64,
     /// ID of the peer that reported the discrepancy.
     pub reported_by: u64,
-    /// The state that the member acknowledged, according to the peer.
+    /// The Raft vote and log index that the member had acknowledged earlier, according to the peer
+    /// `reported_by`.
     pub promised: Promise,
-    /// The state found in the member's files.
+    /// The Raft vote and last log index that the member's files actually contain.
     pub found: Promise,
 }
 
@@ -105,7 +106,8 @@ struct RosterInner {
     urgent_changes: watch::Sender<()>,
 }
 
-/// Significance of a roster update, in increasing order.
+/// The kind of a change to the roster, which determines how to react. Variants are ordered from
+/// least to most significant.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum RosterChange {
     Unchanged,
@@ -198,9 +200,9 @@ impl Roster {
     fn message_of(&self, known: &BTreeMap<u64, Sighting>) -> proto::Roster {
         let last = self.0.log.last();
         let mut known = known.clone();
-        // Infer the peers' votes from this member's vote history. If this member voted for or
-        // followed a peer in some term, that peer must have voted for itself in the same term.
-        // Raise the peer's `Promise` (its acknowledged Raft state) to at least that vote.
+        // A Raft candidate always votes for itself. So if this member voted for or followed a peer
+        // in some term, that peer has also voted in that term. Add this vote to the peer's roster
+        // entry, unless the entry is already newer.
         for (leader_id, term) in self.0.log.vote_history() {
             let promise = Promise {
                 term,
@@ -328,8 +330,10 @@ impl Roster {
     }
 }
 
-/// Returns the next process number. The upper 32 bits count starts of the data directory. The lower
-/// 32 bits are random, to distinguish a copied directory from the original.
+/// Returns the number that identifies this run of the member, given the number of the previous run.
+///
+/// The upper 32 bits count how often a member has started from this data directory. The lower 32
+/// bits are random, so that a copy of the directory gets a different number than the original.
 fn next_process(before: u64) -> u64 {
     let starts = (before >> 32) + 1;
     (starts << 32) | u64::from(rand::random::<u32>())

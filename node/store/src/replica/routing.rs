@@ -1,9 +1,9 @@
-//! Sends Raft messages to each member's last known address in the roster, rather than to its
-//! address in the Raft membership.
+//! Sends Raft messages to each member's latest address. Addresses come from the roster, a list that
+//! members exchange outside the Raft log.
 //!
-//! The membership alone is not enough. If all members change address at once, it cannot be updated
-//! until they find each other, and existing connections do not follow membership updates. This
-//! module does not depend on message contents.
+//! The addresses in the Raft membership are not enough. Updating them needs a quorum, which is
+//! unreachable if all members have moved at once. Existing connections also ignore membership
+//! updates. This module does not depend on message contents.
 
 use std::future::Future;
 
@@ -36,7 +36,8 @@ pub(super) struct RoutedNetwork {
     pub(super) roster: Roster,
 }
 
-/// Traffic class of a connection, which selects the factory method used to reconnect.
+/// The kind of traffic that a connection carries. Remembered so that reconnecting creates the same
+/// kind of connection.
 #[derive(Clone, Copy)]
 enum ConnectionKind {
     Log,
@@ -50,7 +51,8 @@ type Connection = <PeerNetwork as RaftNetworkFactory<TypeConfig>>::Network;
 pub(super) struct RoutedConnection {
     network: RoutedNetwork,
     target: u64,
-    /// The member's entry in the membership, used as the fallback address.
+    /// The member's entry in the Raft membership. Its address is used if the roster has no address
+    /// for the member.
     listed: MemberNode,
     purpose: ConnectionKind,
     /// Address of the current connection.

@@ -91,8 +91,8 @@ impl Rows<'_> {
         })
     }
 
-    /// Reads a blob by its digest. A blob holds part of a stack's source: the template head, a
-    /// resource's fragment of the template, or a set of parameters.
+    /// Reads a blob by its digest. A stack's source is stored as blobs of three kinds: the template
+    /// without its resources, the declaration of a single resource, and a set of parameters.
     pub fn blob(&self, digest: Digest) -> io::Result<Option<Bytes>> {
         self.get_as(&RowKey::Blob(digest), |row| match row {
             RowValue::Blob(bytes) => Some(bytes),
@@ -115,7 +115,8 @@ impl Rows<'_> {
         )
     }
 
-    /// The reserved attribute in which an engine records the address of an instance's object.
+    /// Name of an internal attribute that stores where a resource instance's external object is
+    /// located. Engines write this attribute, and `attributes` omits it.
     pub const LOCATION_ATTRIBUTE: &'static str = "$anneal.location";
 
     /// Reads all named attributes of an instance except [`Self::LOCATION_ATTRIBUTE`], sorted by name.
@@ -171,8 +172,8 @@ impl Rows<'_> {
         })
     }
 
-    /// Reads the retained history of a stack. Each row is keyed by a revision and holds the values
-    /// that the revision replaced.
+    /// Reads the stored revision history of a stack. The row for a revision holds the old values
+    /// that the revision overwrote, not the new values.
     pub fn revisions(&self, stack: StackId) -> io::Result<Vec<(Revision, RevisionRow)>> {
         let mut revisions = Vec::new();
         self.scan(
@@ -228,9 +229,9 @@ impl Rows<'_> {
         after: (u64, u32),
         limit: usize,
     ) -> io::Result<Vec<Event>> {
-        // Start the scan at ordinal 0 of the log entry, and filter out earlier events below. A row
-        // holds several events, so starting exactly at `after` could skip the row with the next
-        // event.
+        // `after` is `(log index, position within that log entry)`. A row holds several events, so
+        // the next event may be in a row that starts before `after`. Scan from the start of the log
+        // entry, and filter out the earlier events below.
         let from = key::event(stack, after.0, 0);
         let end = key::event(stack, u64::MAX, u32::MAX);
         let mut events = Vec::new();

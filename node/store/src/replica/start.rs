@@ -141,7 +141,8 @@ impl ReplicaStorage {
         self.shared.read(|state| state.position.clone())
     }
 
-    /// Applies entries that follow the applied position, without involving Raft.
+    /// Applies `entries` directly to the state machine, without Raft. The entries must follow the
+    /// last applied entry.
     pub async fn apply(&self, entries: Vec<Entry>) -> io::Result<()> {
         let entries = entries.into_iter().map(Ok);
         self.apply_all(futures_util::stream::iter(entries)).await
@@ -162,7 +163,8 @@ impl ReplicaStorage {
         let mut machine = RaftMachine {
             shared: self.shared.clone(),
         };
-        // No proposer is waiting for these entries, so they have no responders.
+        // `apply` takes each entry with an optional channel for replying to the entry's proposer.
+        // No proposer is waiting for these entries, so pass `None`.
         let entries = entries.map(|entry| entry.map(|entry| (entry, None)));
         machine.apply(std::pin::pin!(entries)).await
     }
@@ -353,7 +355,8 @@ impl Replica {
         // last applied log position. If the store never closes, the next start recovers the
         // unflushed rows by replaying the log.
         drop((store, self));
-        // Other tasks drop their handles once they observe the shutdown.
+        // Wait for both databases to close. Other tasks may still hold database handles, and drop
+        // them when they notice the shutdown.
         let closed = async { while rows.changed().await.is_ok() || log.changed().await.is_ok() {} };
         if tokio::time::timeout(CLOSE_TIMEOUT, closed).await.is_err() {
             anneal_telemetry::debug!(
@@ -373,8 +376,8 @@ fn check_no_data_lost(log: &LogStore, shared: &SharedState) -> Result<(), StartE
         .current()
         .and_then(|it| it.position().last);
     let applied = shared.read(|state| state.position.index());
-    // The checks below compare indexes, because log IDs are ordered by term first. Uncommitted
-    // entries at the end of the log may have a higher term than committed entries.
+    // The checks below compare log indexes instead of log IDs. Log IDs sort by term first, so an
+    // uncommitted entry with a high term could sort after a committed entry with a higher index.
     let applied = applied.max(index(checkpoint));
     let (last, committed) = (index(log.last()), index(log.committed()?));
     if committed > last.max(applied) {
@@ -408,8 +411,8 @@ fn raft_config(
         // Disable Raft's own log purging. The `compaction` module purges instead, because it also
         // considers the size in bytes.
         max_in_snapshot_log_to_keep: u64::MAX,
-        // This interval must be at least the leader lease plus an election timeout. The maximum
-        // election timeout equals the lease, hence the factor of 2.
+        // This interval must be at least the leader lease plus an election timeout. An election
+        // timeout is at most as long as the lease, so twice the lease is enough.
         quorum_loss_probe_interval: Some(2 * timeouts.lease_ms + ms(config.heartbeat)),
         enable_pre_vote: Some(true),
         // Require a new election after a restart, so that every leadership has a unique ID.

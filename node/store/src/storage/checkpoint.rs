@@ -43,8 +43,8 @@ struct CheckpointsInner {
 pub struct Checkpoint {
     path: PathBuf,
     position: AppliedPosition,
-    /// ID of the data key with which the source database was initially encrypted, or 0 if the rows
-    /// are unencrypted.
+    /// ID of the first encryption key of the database from which this checkpoint was taken. 0 if
+    /// the rows are unencrypted.
     key: u32,
     seals: Seals,
     superseded: AtomicBool,

@@ -32,8 +32,9 @@ impl Cipher {
         if is_new {
             let mut batch = WriteBatch::default();
             batch.put(SEALED, seals.current().to_le_bytes());
-            // The `SEALED` record marks the database as encrypted. Rows are written without the
-            // WAL, so write this record the same way, to have both flushed together.
+            // The `SEALED` record marks the database as encrypted, and should reach the disk
+            // together with the rows. Rows bypass RocksDB's write-ahead log, so this record does
+            // too.
             db.write_without_wal(batch).map_err(io_error)?;
         }
         Self::for_existing(db, seals)

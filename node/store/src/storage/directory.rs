@@ -21,7 +21,8 @@ use super::files;
 const NEWEST_FORMAT: u32 = format_of(NEWEST);
 /// Lowest feature level that supports encryption at rest.
 pub const MIN_ENCRYPTION_LEVEL: u32 = 1;
-/// Owner-only permissions, because definitions can contain secrets.
+/// Only the owner may access the data directory, because the stored resource definitions can
+/// contain secrets.
 const DIRECTORY_MODE: u32 = 0o700;
 const FILE_MODE: u32 = 0o600;
 

@@ -13,11 +13,12 @@ const ROW_OVERHEAD: usize = 64;
 /// Buffered rows for each column family. A `None` value marks a deletion.
 type RowsByFamily = Vec<BTreeMap<BufferedKey, Option<Bytes>>>;
 
-/// A row key that sorts like its bytes. Most comparisons need only the inline prefix.
+/// A row key that is fast to compare. Keys sort in byte order. The first 16 bytes are also stored
+/// inline, so most comparisons avoid reading the heap.
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct BufferedKey {
-    /// The first 16 bytes of the key as a big-endian integer, padded with zeros, so that integer
-    /// order agrees with key order.
+    /// The first 16 bytes of the key, padded with zeros and read as an integer. The integer is
+    /// big-endian, so prefixes sort in the same order as their keys.
     prefix: u128,
     pub(super) bytes: Box<[u8]>,
 }
@@ -54,11 +55,12 @@ pub(super) enum RowOp {
     },
 }
 
-/// Row changes from a run of consecutive log entries. Once sealed, a generation accepts no further
-/// changes.
+/// A batch of row changes from consecutive log entries, buffered in memory until the batch is
+/// written to RocksDB. A sealed generation is closed to further changes.
 #[derive(Default)]
 pub(crate) struct Generation {
-    /// Point writes per column family. These take effect after the range deletions in `removed`.
+    /// Writes and deletions of individual rows, for each column family. These changes are applied
+    /// after the range deletions in `removed`.
     pub(super) rows: RowsByFamily,
     pub(super) removed: Vec<(usize, Range<Vec<u8>>)>,
     pub(super) position: Option<AppliedPosition>,

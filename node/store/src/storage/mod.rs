@@ -17,8 +17,10 @@ use std::{io, ops::Deref};
 
 use tokio::sync::watch;
 
-/// RocksDB handle that signals when the database has released its files. Checking the reference
-/// count is not enough, because the files are released only after the last reference is dropped.
+/// A RocksDB handle that notifies watchers once the database has closed its files.
+///
+/// Watching an `Arc`'s reference count would not work, because the count reaches zero before the
+/// database has finished closing.
 pub(crate) struct Database {
     // Declare `db` first so that it is dropped first. Dropping `open` signals that the database has
     // closed.
@@ -50,11 +52,12 @@ impl Deref for Database {
 /// Number of RocksDB info log files to retain.
 const INFO_LOG_FILES: usize = 2;
 
-/// Restricts RocksDB's info log to little more than its startup options.
+/// Turns off almost all of RocksDB's diagnostic logging (the info log), apart from the options
+/// printed at startup.
 ///
-/// The info log shares the disk with the data. On a full disk, the second failed log write triggers
-/// an assertion in some RocksDB builds (Debian's 7.8), which aborts the process before it can
-/// report the cause. Important failures are returned as errors anyway.
+/// The info log is on the same disk as the data. If that disk is full, some RocksDB builds
+/// (Debian's 7.8) abort on the second failed log write, before Anneal can report the cause.
+/// Important failures are returned as errors anyway.
 fn minimize_info_log(options: &mut rocksdb::Options) {
     options.set_log_level(rocksdb::LogLevel::Fatal);
     options.set_keep_log_file_num(INFO_LOG_FILES);

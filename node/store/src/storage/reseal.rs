@@ -29,8 +29,8 @@ pub(super) fn copy(from: &Path, source_seals: &Seals, to: &Path, seals: &Seals) 
     names.retain(|name| *name != DEFAULT_COLUMN_FAMILY_NAME);
     {
         let copy = state::database(to, &names)?;
-        // Call this before copying any rows. `for_writable` enables encryption only for an empty
-        // database, and only if `seals` has keys.
+        // If `seals` has keys, `for_writable` marks the copy as encrypted. That works only while
+        // the copy is empty, so this call must come before any rows are copied.
         let target_cipher = Cipher::for_writable(&copy, seals)?;
         for family in names {
             let file = to.join(format!("{family}.copied"));

@@ -45,13 +45,15 @@ use crate::{
 /// Total memtable size before a flush. Bounds the replay after a crash, and accounts for most of
 /// the storage layer's resident memory.
 const MEMTABLE_BYTES: usize = 16 << 20;
-/// Number of sorted runs in a column family that triggers a universal compaction, which merges runs
-/// of similar size.
+/// RocksDB's universal compaction starts once a column family has this many sorted runs, and merges
+/// runs of similar size.
 ///
-/// The value is high because the rows of a stack being created are rarely read and soon
-/// overwritten. In exchange, reading an absent row checks the Bloom filter of every run.
+/// A high value delays compaction. That saves work, because the rows of a stack being created are
+/// rarely read and soon overwritten. The cost is that looking up a missing row checks more Bloom
+/// filters, one per run.
 const COMPACTION_TRIGGER_RUNS: i32 = 24;
-/// Numbers of sorted runs at which RocksDB slows down and stops writes, respectively.
+/// RocksDB's write stall thresholds, counted in sorted runs that await compaction. RocksDB slows
+/// writes at the first value and blocks them at the second.
 const WRITE_STALL_RUNS: [i32; 2] = [60, 80];
 /// Size of the block cache for row reads.
 const BLOCK_CACHE_BYTES: usize = 32 << 20;

@@ -34,8 +34,8 @@ const MAX_DELAY: Duration = Duration::from_millis(500);
 const WRITE_THRESHOLD_BYTES: usize = 4 << 20;
 /// Buffer size above which callers block until the writer catches up.
 const MAX_BUFFERED_BYTES: usize = 8 << 20;
-/// Number of closed buffers (sealed generations) that triggers a write to the database. A read may
-/// have to search every buffer, so their number must stay small.
+/// A write to the database starts once this many closed buffers are waiting. The number must stay
+/// small, because a read may have to search every buffer.
 const WRITE_THRESHOLD_GENERATIONS: usize = 8;
 
 /// A database with a write-behind buffer and its writer thread.
@@ -155,8 +155,8 @@ impl WriteBehind {
         found.expect("the database was opened with all column families")
     }
 
-    /// Buffers row changes along with the resulting position. Blocks while the buffer is over its
-    /// size limit.
+    /// Adds the row changes `ops` to the write buffer. `position` identifies the last log entry
+    /// that the changes include. Blocks while the buffer is over its size limit.
     pub(super) fn enqueue(&self, ops: Vec<RowOp>, position: AppliedPosition) -> io::Result<()> {
         let mut queue = self.shared.lock();
         queue.check()?;
@@ -387,7 +387,8 @@ mod tests {
         Write(Vec<Change>),
         WriteAll,
         Pin,
-        /// Verifies and releases the most recent snapshot.
+        /// Checks that the most recently taken snapshot still returns the expected rows, then drops
+        /// the snapshot.
         ReadPinned,
         Read(usize, Vec<u8>, Vec<u8>),
         Reopen,

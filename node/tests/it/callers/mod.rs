@@ -80,7 +80,8 @@ fn roles() -> Vec<Vec<Grant>> {
         role: Role::Operator,
         namespace: Some("elsewhere".into()),
     };
-    // Operator in another namespace, but only viewer in the requested namespace.
+    // Add a caller with mixed roles: operator in another namespace, but only viewer in `default`,
+    // the namespace that the test requests use.
     all.chain([vec![operator, viewer("default")]]).collect()
 }
 

@@ -29,10 +29,11 @@ const SEEDS: u64 = 60;
 /// Step limit for convergence. Each action takes several steps, and a large stack has hundreds of
 /// actions.
 const MAX_STEPS: u64 = 60_000;
-/// The dispatcher's cooldown for work that was rejected or repeatedly declined.
+/// How long the dispatcher waits before it assigns work again after the assignment was rejected, or
+/// after engines repeatedly declined the work.
 const COOLDOWN_MS: u64 = 500;
-/// A stack with ready work must get an assignment within this many round-robin rounds: the current
-/// round and the next.
+/// The fairness limit. The dispatcher serves stacks round-robin, and must serve a stack with ready
+/// work in either the current round or the next.
 const MAX_WAIT_ROUNDS: u64 = 2;
 
 const CALL: &str = "Call";
@@ -73,7 +74,8 @@ struct FairnessSimulation {
     /// For each stack and resource type, how many times in a row the dispatcher chose other stacks
     /// although this stack had work ready.
     waits: BTreeMap<(StackId, &'static str), u64>,
-    /// For each stack, the time until which its rejected or declined work may still be in cooldown.
+    /// The dispatcher pauses before it reassigns rejected or declined work. This map holds the
+    /// latest time at which that pause can end for each stack.
     cooldowns: BTreeMap<StackId, u64>,
     stacks: Vec<StackId>,
     longest_wait: u64,
@@ -184,7 +186,8 @@ impl FairnessSimulation {
         }
     }
 
-    /// Returns the stacks with ready work of `type_name` that is not already in a pending batch.
+    /// Returns the stacks that have work of the resource type `type_name` ready to be assigned.
+    /// Ignores work that the dispatcher has already proposed to assign (`self.pending`).
     fn stacks_with_ready_work(&self, type_name: &str) -> BTreeSet<StackId> {
         let proposed: BTreeSet<Work> = self.pending.iter().flatten().map(work_of).collect();
         let wants = |stack: &StackId| {
@@ -198,8 +201,8 @@ impl FairnessSimulation {
         ready.filter(wants).collect()
     }
 
-    /// Returns the stacks whose ready work of `type_name` is assigned by `items`. An item that
-    /// waits for an earlier item of its chunk is not ready work and is skipped.
+    /// Returns the stacks to which `items` assigns work on a resource of type `type_name`. Only
+    /// work that can start now counts, so an item that must wait for an earlier item is skipped.
     fn stacks_assigned(&self, items: &[AssignItem], type_name: &str) -> BTreeSet<StackId> {
         let views = items
             .iter()
@@ -273,8 +276,9 @@ impl FairnessSimulation {
         self.waits.clear();
     }
 
-    /// Returns the assignments that `engine` is executing. A chunk of assignments runs in sequence,
-    /// so only its first is included.
+    /// Returns the assignments that `engine` is executing now. Assignments can be grouped into a
+    /// chunk, which the engine runs in order. Only the first assignment of each chunk counts as
+    /// running.
     fn running(&self, engine: EngineRef) -> Vec<AssignmentView> {
         let mut first: BTreeMap<(Token, u32), AssignmentView> = BTreeMap::new();
         let mut running = Vec::new();
@@ -351,7 +355,8 @@ fn work_of(item: &AssignItem) -> Work {
     }
 }
 
-/// Builds the report for an assignment: usually a success, occasionally a decline.
+/// Builds the result that a simulated engine reports for `assignment`. The action usually succeeds.
+/// In 2% of cases the engine declines to run the action, unless it is a probe.
 fn report(assignment: &AssignmentView, dice: &mut SimRng) -> ReportItem {
     let done = ReportedObject {
         physical_id: Some(format!("o{}", assignment.instance).into()),
@@ -373,7 +378,8 @@ fn report(assignment: &AssignmentView, dice: &mut SimRng) -> ReportItem {
     }
 }
 
-/// Runs a single seed and returns the longest wait of any stack, in decisions.
+/// Runs the simulation with `seed`. Returns the highest number of times in a row that the
+/// dispatcher passed over a stack with ready work.
 fn run_seed(seed: u64) -> u64 {
     let mut dice = SimRng::new(seed);
     let dice = &mut dice;

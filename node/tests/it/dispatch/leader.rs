@@ -19,7 +19,8 @@ use anneal_simulation::dispatcher::SimDispatcher;
 use anneal_simulation::invariants::{Violation, violated};
 use anneal_simulation::rng::SimRng;
 
-/// How soon the dispatcher runs again if its last run did not get through all ready work.
+/// Delay before the dispatcher runs again, if its previous run stopped before examining all the
+/// work that was ready.
 const RESCAN_DELAY_MS: u64 = 50;
 
 /// The real dispatcher logic, driven by the simulated clock.
@@ -28,7 +29,7 @@ pub struct RealDispatcher {
     registry: Registry,
     chooser: Scheduler,
     pending: VecDeque<Vec<SelectedWork>>,
-    /// The instant that corresponds to state time 0.
+    /// The `Instant` at which the simulated clock reads 0 ms.
     epoch: Instant,
 }
 
@@ -73,8 +74,9 @@ impl RealDispatcher {
     }
 }
 
-/// Returns the resource types of the calls running on `engine`. A chunk of calls runs in sequence,
-/// so only its current call is included.
+/// Returns the resource type of each provider call that is running on `engine`. Calls can be
+/// grouped into a chunk, which the engine runs in order. Only the first call of each chunk counts
+/// as running.
 fn running_calls(
     machine: &StateMachine,
     engine: EngineRef,

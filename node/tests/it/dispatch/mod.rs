@@ -17,7 +17,8 @@ mod types;
 use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness, rng::SimRng};
 use leader::RealDispatcher;
 
-/// Default number of histories, which takes a few seconds.
+/// Default number of simulation runs, each with its own random seed. Together they take a few
+/// seconds.
 const DEFAULT_SEEDS: u64 = 300;
 
 /// Situations that must each occur in at least one of the `DEFAULT_SEEDS` simulated runs.

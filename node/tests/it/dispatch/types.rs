@@ -43,11 +43,13 @@ impl Provider for Declared {
     }
 }
 
-/// The properties of a resource type that matter to the dispatcher.
+/// A simulated resource type, reduced to the settings that affect how the dispatcher schedules its
+/// work.
 #[derive(Clone, Debug)]
 pub struct Kind {
     pub name: String,
-    /// Whether the type is inline, with no external object.
+    /// Whether resources of this type only compute values inside the engine, and create no external
+    /// object.
     pub derived: bool,
     /// Rate and concurrency limits.
     pub limits: Limits,

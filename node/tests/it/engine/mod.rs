@@ -36,10 +36,12 @@ pub(crate) fn short_lease_config(directory: &Path, join: &[&str], host: &str) ->
 /// Property value that makes every update fail.
 pub(crate) const IMPOSSIBLE: &str = "impossible";
 
-/// Property value that makes an update require a replacement which the plan did not predict.
+/// A special property value for tests. Updating a resource to this value makes the fake provider
+/// demand a replacement, although the plan did not predict a replacement.
 pub(crate) const NEEDS_REPLACEMENT: &str = "needs-replacement";
 
-/// Reads of `Test::Listed` objects block until this many are in progress.
+/// Number of concurrent reads of `Test::Listed` objects that the fake cloud waits for. Each read
+/// blocks until this number is reached.
 pub(crate) const LISTED: usize = 300;
 
 /// A resource type whose objects have no ownership tag.
@@ -59,11 +61,12 @@ pub(crate) struct FakeCloud {
     pub(crate) hang_after_effect: Mutex<Vec<String>>,
     /// Resources whose next create hangs without taking effect.
     pub(crate) hang_before_effect: Mutex<Vec<String>>,
-    /// Action and resource name of each mutating call.
+    /// A record of the provider calls that changed the fake cloud, as `(action, resource name)`.
     pub(crate) effects: Mutex<Vec<(&'static str, String)>>,
-    /// Names of the resources that were probed after a lost call.
+    /// Names of the resources whose object an engine has looked up to learn the outcome of an
+    /// interrupted call.
     pub(crate) probes: Mutex<Vec<String>>,
-    /// Resources whose next create panics before taking effect.
+    /// Names of the resources for which the next create call panics without creating an object.
     pub(crate) panics: Mutex<Vec<String>>,
     /// Resources whose next call blocks until [`FakeCloud::release`] is called.
     pub(crate) held: Mutex<Vec<String>>,
@@ -108,7 +111,7 @@ impl FakeCloud {
         objects.get(key).map(|object| object.value.clone())
     }
 
-    /// Unblocks a single held call.
+    /// Lets one blocked provider call continue. A call blocks if its resource is listed in `held`.
     pub(crate) fn release(&self) {
         self.released.add_permits(1);
     }
@@ -151,10 +154,12 @@ impl FakeCloudProvider {
         let mut stateless = schema.clone();
         stateless.name = "Test::Stateless".into();
         stateless.stateful = false;
-        // Like `Test::Thing`, but a probe needs the desired properties to find the object.
+        // Like `Test::Thing`, but its objects have no ownership tag. After an interrupted call, the
+        // provider can find an object only by its declared properties.
         let mut tie = schema.clone();
         tie.name = TIE.to_owned();
-        // Like `Test::Thing`, but from a provider that takes a configuration.
+        // Like `Test::Thing`, but belongs to the provider `landlord`, which templates configure in
+        // their `providers` section.
         let mut rented = schema.clone();
         rented.name = "Test::Rented".to_owned();
         rented.source = Some("landlord".into());
@@ -174,7 +179,8 @@ impl FakeCloud {
     }
 }
 
-/// Returns the object key from the physical id, falling back to the instance id.
+/// Returns the key under which the fake cloud stores an object: `KEY` for the physical id
+/// `thing-KEY`, and otherwise the calling resource's instance id.
 fn key(ctx: &CallContext, physical_id: Option<&str>) -> String {
     let named = physical_id.and_then(|id| id.strip_prefix("thing-"));
     named.unwrap_or(&ctx.instance_id).to_owned()

@@ -3,7 +3,8 @@
 
 use super::*;
 
-/// Returns a group whose count is the attribute `attribute` of another resource.
+/// Returns a template with a resource group whose size is unknown at submission. The size is read
+/// from the key `attribute` in the value of the resource `sizes`.
 fn deferred_group(attribute: &str) -> String {
     let count = format!("{{ get_attr: [sizes, value, {attribute}] }}");
     RESOURCE_GROUP.replace("{ get_param: size }", &count)

@@ -48,8 +48,9 @@ async fn rolling_update_adds_a_member_first_and_deletes_the_oldest_last() {
     let change = json!({ "parameters": { "flavor": "large" } });
     heat.send(&format!("PATCH {}", heat.root), change).await;
 
-    // The first batch of the rolling update is members 3 and 1. Member 2 therefore reaches its hook
-    // only after the hook of member 3 is cleared.
+    // The rolling update first creates group member 3 and updates member 1. Member 2 is in a later
+    // batch, so it pauses at its `pre-update` hook only after member 3's `pre-create` hook is
+    // cleared.
     for (member, hook) in [("3", "pre-create"), ("2", "pre-update")] {
         let name = format!("g/{member}");
         eventually_async(hook, async || heat.native(&name).await.hook == hook).await;

@@ -3,8 +3,9 @@
 
 use super::*;
 
-/// A template with a group of each kind. One more deployment group appears only later, when the
-/// cluster recompiles the template with newly known values.
+/// A template with a group of each kind. The deployment group `late/0` depends on values that are
+/// unknown at submission. That group appears only when the cluster recompiles the template with
+/// those values.
 const GROUPS: &str = "
 parameters: { size: { type: number, default: SIZE } }
 resources:
@@ -37,8 +38,11 @@ async fn submit_with_grpc(world: &TestServer, size: u32) {
     world.wait_converged("s", &reply).await;
 }
 
-/// Asserts that the groups have Heat-style members if `is_heat_form` is set, and numbered members
-/// and single deployments otherwise. `size` is the expected size of the scaling group `a`.
+/// Asserts how the stack's groups are structured, and that the scaling group `a` has `size`
+/// members.
+///
+/// With `is_heat_form`, expects Heat-style group members, whose names in `a` contain a hyphen.
+/// Otherwise expects numbered members and single deployments.
 async fn assert_form(heat: &Heat, size: usize, is_heat_form: bool) {
     let a = heat.nested(&heat.root, "a").await;
     let names = heat.list(&a, "resource_name").await;
@@ -51,8 +55,9 @@ async fn assert_form(heat: &Heat, size: usize, is_heat_form: bool) {
         shown.await.is_ok()
     };
     for group in ["deploy", "late/0"] {
-        // In the Heat form, a group expands to its members, and exists as a resource only if
-        // another resource refers to the group. Require the group resource only in the other form.
+        // A Heat-style group is replaced by its members, and has no resource of its own unless
+        // another resource refers to the group. Expect the group's own resource only if
+        // `is_heat_form` is false.
         assert!(is_heat_form || exists(group).await, "{group}");
         let member = format!("{group}/web");
         assert_eq!(exists(&member).await, is_heat_form, "{member}");

@@ -56,8 +56,9 @@ async fn failed_change_that_adopts_halts_even_if_resubmitted() {
     let plan = fixture.assert_halts(with_rollback(&resources)).await;
     assert!(plan.resources["home"].because.contains("may adopt"));
 
-    // This second change does not touch `home`. The stack must halt again, because no revision has
-    // settled yet, so a rollback would still remove `home`.
+    // Submit a second failing change that does not touch `home`. No revision has succeeded yet, so
+    // a rollback would still delete `home`, the adopted directory. The stack must again stop
+    // without rolling back.
     resources["bad"]["properties"]["size"] = json!(2);
     fixture.assert_halts(with_rollback(&resources)).await;
     assert!(path.join("data").exists());

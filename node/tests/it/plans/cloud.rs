@@ -1,5 +1,5 @@
-//! A fake cloud whose objects have a mutable and an immutable property, and which journals every
-//! effect.
+//! A fake cloud for plan tests. Its objects have a property that can change in place and a property
+//! that forces a replacement. The cloud records every call that changes an object.
 
 use std::{
     collections::BTreeMap,
@@ -31,7 +31,8 @@ pub(super) struct CloudState {
     /// The action and resource name of every call that changed an object.
     pub(super) effects: Vec<(&'static str, String)>,
     pub(super) reads: usize,
-    /// Makes every update require a replacement that no plan predicts.
+    /// If set, the fake provider responds to every update by demanding a replacement, even though
+    /// the plan predicted an in-place update.
     pub(super) replaces_unexpectedly: bool,
 }
 
@@ -65,7 +66,8 @@ impl Cloud {
         self.state.lock().unwrap()
     }
 
-    /// Returns and clears the journal, as entries such as `create web`.
+    /// Returns the operations that the fake cloud has performed, such as `create web`, and clears
+    /// its record of them.
     pub(super) fn take_effects(&self) -> Vec<String> {
         let effects = std::mem::take(&mut self.state().effects);
         let entry = |(action, resource)| format!("{action} {resource}");
@@ -118,7 +120,8 @@ impl Provider for Cloud {
         &self.schemas
     }
 
-    /// Like the real providers, treats an unknown value as an in-place change.
+    /// Plans a change to an object. As with real providers, a property whose new value is still
+    /// unknown does not force a replacement.
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let Some(prior) = request.prior else {
             return Ok(Plan::create());

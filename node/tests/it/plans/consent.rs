@@ -9,7 +9,8 @@ use super::{Fixture, STACK, cloud::IMPOSSIBLE, group, id_of, object, rejection};
 use crate::service::id;
 
 impl Fixture {
-    /// Runs a drift check, waits until only held actions remain, and returns their number.
+    /// Runs a drift check, and waits until all remaining actions are waiting for approval. Returns
+    /// the number of those actions.
     pub(super) async fn check_until_held(&self) -> u64 {
         let stack = StackName::new(STACK);
         self.server.client.check(&id(), &stack).await.unwrap();
@@ -63,8 +64,9 @@ async fn plan_releases_the_brake_on_objects_that_vanished_together() {
     let fixture = Fixture::with(&resources).await;
     for is_logged in [true, false] {
         fixture.cloud.state().objects.clear();
-        // When many objects vanish at once, recreating them needs approval. A drift check may
-        // recreate some objects before that threshold is reached, so fewer than 6 may be missing.
+        // Once too many objects have vanished, Anneal stops recreating them and waits for approval.
+        // The drift check may recreate a few of the 6 objects before reaching that limit, so count
+        // the rest.
         let missing = match is_logged {
             true => fixture.check_until_held().await,
             false => 6,

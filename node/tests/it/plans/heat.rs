@@ -1,4 +1,5 @@
-//! Tests how the Heat API shows possible replacements and held actions.
+//! Tests how the Heat API shows resources that an update might replace, and actions that are
+//! waiting for approval.
 
 use serde_json::{Value, json};
 

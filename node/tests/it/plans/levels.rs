@@ -1,4 +1,5 @@
-//! Tests plans in a cluster whose feature level does not support consent yet.
+//! Tests plans in a cluster that still runs at an old feature level, from before deletions and
+//! replacements could require the user's consent.
 
 use anneal_client::{ConfigurationRequest, PlanOptions, StackName, Submission, Text, v1};
 use anneal_node::Config;
@@ -14,7 +15,8 @@ fn disk_in(zone: &str) -> Value {
     json!({"disk": object(json!({"zone": zone}))})
 }
 
-/// Starts a member at the first release's feature level, with a converged stack.
+/// Starts a single-member cluster that stays at the oldest feature level, as if the first release
+/// had created it. Then creates a stack and waits until the stack converges.
 async fn old_cluster(directory: &TempDir) -> Fixture {
     bootstrap_as_first_release(directory.path()).await;
     let fixture = Fixture::configured(|config| {

@@ -1,5 +1,5 @@
-//! Tests that applying a plan performs no action that the plan does not list, and approves no other
-//! deletion or replacement.
+//! Tests that applying a plan performs only the actions in that plan. Applying the plan must also
+//! not approve any deletion or replacement that the plan does not list.
 
 mod adoption;
 mod cloud;
@@ -24,8 +24,8 @@ use self::cloud::Cloud;
 use crate::service::{TestServer, id, up};
 
 const STACK: &str = "web";
-/// A drift check interval. Unlike zero, a year leaves drift detection enabled, but no periodic
-/// check runs during a test.
+/// One year, used as the drift check interval so that no periodic check runs during a test. An
+/// interval of zero would disable drift detection entirely.
 const YEAR_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 
 /// A member whose engine manages the fake cloud.
@@ -50,7 +50,8 @@ impl Plan {
         matching.map(|it| &*it.message).collect()
     }
 
-    /// Returns entries such as `update web` for the fake cloud's objects that the plan acts on.
+    /// Returns the planned action for each `Test::Object` resource as `ACTION NAME`, such as
+    /// `update web`. Unchanged resources are omitted.
     fn actions(&self) -> Vec<String> {
         let objects = self
             .resources
@@ -79,14 +80,16 @@ impl Fixture {
         Self { server, cloud }
     }
 
-    /// Starts a member with a converged stack of `resources` and an empty journal.
+    /// Starts a member, creates a stack of `resources`, and waits until the stack converges. The
+    /// fake cloud's record of operations is empty afterwards.
     async fn with(resources: &Value) -> Self {
         let fixture = Self::new().await;
         fixture.converge(&submission(resources)).await;
         fixture
     }
 
-    /// Submits without a plan, waits for convergence, and clears the journal.
+    /// Submits a change without previewing it, and waits until the stack converges. Then clears the
+    /// fake cloud's record of operations.
     async fn converge(&self, submission: &Submission) {
         let reply = self.server.client.submit(submission).await.unwrap();
         let name = &submission.stack.name;
@@ -94,7 +97,8 @@ impl Fixture {
         self.cloud.take_effects();
     }
 
-    /// Submits without a plan, waits for the stack to fail, and clears the journal.
+    /// Submits `resources` without previewing the change, and waits for the stack to fail. Then
+    /// clears the fake cloud's record of operations.
     async fn fail(&self, resources: &Value) {
         let reply = self.server.client.submit(&submission(resources)).await;
         let ended = self.server.wait_for_outcome(STACK, &reply.unwrap()).await;
@@ -147,7 +151,8 @@ impl Fixture {
         self.cloud.take_effects()
     }
 
-    /// Returns entries such as `replace web` for the stack's held actions.
+    /// Returns the stack's actions that are waiting for approval, each as `ACTION RESOURCE`, such
+    /// as `replace web`.
     async fn held(&self, stack: &str) -> Vec<String> {
         let held = self.server.client.list_held(&StackName::new(stack)).await;
         let entry = |it: v1::HeldAction| format!("{} {}", it.action, it.resource);

@@ -101,8 +101,8 @@ async fn replacing_a_dependency_of_a_protected_resource_is_rejected() {
         assert_eq!(rejection(result).0, "resource_protected");
     }
     assert_eq!(fixture.cloud.take_effects(), [""; 0]);
-    // An in-place update that keeps the protection is accepted. If the update turned out to need a
-    // replacement, the protection would still block it then.
+    // A protected resource may be updated in place, as long as it stays protected. This is safe: if
+    // the provider later demanded a replacement, the protection would block that replacement.
     fixture
         .converge(&submission(&resources("a", 2, true)))
         .await;

@@ -1,5 +1,5 @@
-//! The property test: for random pairs of templates and random drift, applying a plan executes only
-//! planned actions, and no action is held.
+//! Property test that plans and applies an update between two random templates, with random drift.
+//! The apply must execute only planned actions, and must leave no action waiting for approval.
 
 use anneal_client::{PlanOptions, StackName, Submission};
 use rand::{RngExt as _, SeedableRng as _, rngs::StdRng, seq::IndexedRandom as _};
@@ -10,7 +10,8 @@ use super::{Fixture, Plan, capacity_of, group, id_of, object, submission};
 const CASES: u64 = 40;
 const RESOURCES: usize = 6;
 
-/// Returns a literal, or a reference to an object among `earlier`.
+/// Returns a random property value: either a number, or a reference to the id or an attribute of a
+/// resource named in `earlier`.
 fn value(rng: &mut StdRng, earlier: &[String]) -> Value {
     match (earlier.choose(rng), rng.random_range(0..5)) {
         (Some(name), 0) => id_of(name),
@@ -20,8 +21,8 @@ fn value(rng: &mut StdRng, earlier: &[String]) -> Value {
     }
 }
 
-/// Returns a template's resources. Each choice is drawn from `base`, except that `edits` overrides
-/// some choices, so that templates with the same `base` are similar.
+/// Generates random resources for a template. About 85% of the random choices come from `base`, and
+/// the rest from `edits`. Two calls with the same `base` therefore produce similar templates.
 fn resources(mut base: StdRng, edits: &mut StdRng) -> Value {
     let mut choice = || match (base.random(), edits.random_bool(0.15)) {
         (seed, false) => StdRng::seed_from_u64(seed),

@@ -1,4 +1,4 @@
-//! Tests that a plan shows everything that its apply may do.
+//! Tests that a plan lists every action that applying the plan might perform.
 
 use anneal_client::{PlanOptions, v1};
 use anneal_test_support::eventually_async;

@@ -1,4 +1,5 @@
-//! Sample commands and rows for consent, approvals and held actions.
+//! Sample commands and rows for the golden tests. The samples cover the actions that a user has
+//! permitted (consent), approvals, and actions that are waiting for approval.
 
 use std::sync::Arc;
 
@@ -26,8 +27,9 @@ fn approval() -> Approval {
     }
 }
 
-/// Returns a resource that sets every consent setting. The two overrides have opposite values, so
-/// that `false` is not confused with an absent value.
+/// Returns a resource with all the settings that affect which actions need approval. `stateful` is
+/// `Some(false)` and `allow_destructive_repair` is `Some(true)`, to check that the encoding keeps
+/// both values distinct from `None`.
 fn resource_with_settings() -> SetResource {
     let mut resource = set_resource();
     let definition = resource.definition.as_mut().unwrap();

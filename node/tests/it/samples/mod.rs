@@ -115,8 +115,8 @@ pub(crate) fn settings() -> Settings {
     }
 }
 
-/// Returns sample settings that the first release could store. That release did not store the two
-/// per-entry limits, so they have the values that it always used.
+/// Returns sample settings that the first release's format can represent. That format has no
+/// `items_per_entry` or `notifications_per_entry`, so both fields get that release's fixed values.
 pub(crate) fn first_release_settings() -> Settings {
     Settings {
         items_per_entry: 500,

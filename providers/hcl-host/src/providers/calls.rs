@@ -130,8 +130,8 @@ impl Call {
             .await?;
         reporter.check(&response.diagnostics)?;
         let value = state(response.upgraded_state.as_ref(), &typed, reporter)?;
-        // Reject a null upgraded state. The next refresh would take null to mean that the object
-        // was deleted.
+        // Fail if the provider returned null as the upgraded state. The next refresh would mistake
+        // a null state for a deleted object.
         present(value, reporter)
     }
 
@@ -210,8 +210,9 @@ impl Call {
         reporter.check(&response.diagnostics)?;
         reject_deferral(response.deferred, reporter)?;
         let value = decode(response.planned_state.as_ref(), &typed.ty, reporter)?;
-        // Providers built on Terraform's legacy SDK may plan values that differ from the
-        // configuration. Check their plan only if it disagrees on whether the object exists.
+        // Check that the provider's plan is consistent with the configuration. Providers built on
+        // Terraform's legacy SDK are allowed to deviate. Check them only if the plan and the
+        // configuration disagree on whether the object should exist.
         if !response.legacy_type_system || value.is_null() != config.is_null() {
             check_plan(&typed, request, &value, reporter)?;
         }
@@ -347,8 +348,8 @@ impl Call {
         Ok(ProviderObject {
             value: present(value, reporter)?,
             private: response.target_private.into(),
-            // Leave the identity unset. The object is refreshed next, which returns the identity
-            // for its new resource type.
+            // The object has just moved to another resource type, so its Terraform resource
+            // identity is not known yet. The refresh that follows supplies the identity.
             identity: None,
         })
     }

@@ -1,4 +1,5 @@
-//! Passes resource identities between the planner and a plugin process.
+//! Converts Terraform resource identities between the planner's format and the plugin protocol. An
+//! identity is a set of provider-defined attributes that identifies a remote object.
 
 use anneal_hcl_plan::{ProviderObject, ResourceIdentity};
 use anneal_terraform::CallError;
@@ -24,8 +25,9 @@ impl Session {
         else {
             return Ok(None);
         };
-        // Send no identity if the provider's identity schema is missing or older than the stored
-        // identity. The provider then locates the object by its state.
+        // The provider cannot interpret the stored identity if its identity schema is missing or
+        // has an older version. Send no identity in that case. The provider then locates the object
+        // from the object's state.
         let schema = self.identity_schema(type_name).await?;
         let Some(schema) = schema.filter(|schema| schema.version >= *schema_version) else {
             return Ok(None);

@@ -36,8 +36,9 @@ pub struct PluginOptions {
     pub parallelism: usize,
     /// Whether [`init`] must leave the lock file unchanged. Every provider then needs an entry.
     pub read_only_lock_file: bool,
-    /// Whether to skip reading `.terraform.lock.hcl`. Set if the Terraform configuration is on
-    /// another host, in which case `directory` is not the real root module.
+    /// Whether to skip reading `.terraform.lock.hcl` from `directory`. Set when the Terraform
+    /// configuration is on another host, so that `directory` does not hold the configuration's
+    /// files.
     pub ignores_lock_file: bool,
     /// The file access rules that apply to reading the lock file. Also supplies the sandbox in
     /// which plugins run.
@@ -186,9 +187,9 @@ impl Installer {
             vec![Diagnostic::error("invalid CLI configuration").with_detail(explain(&error))]
         })?;
         let mut all = sources.clone();
-        // If the namespace has a policy, do not search the configuration's own plugin directories.
-        // An executable that was uploaded with the configuration could pose as an allowed provider,
-        // and would be installed for all namespaces.
+        // Also search the plugin directories inside the Terraform configuration, unless a policy
+        // restricts the namespace. A restricted user could otherwise upload an executable under the
+        // name of an allowed provider, and get it installed for all namespaces.
         if !options.files.sandbox().has_policy() {
             all = all
                 .with_folder(options.directory.join("terraform.d/plugins"))
@@ -210,11 +211,11 @@ impl Installer {
         warning.into_iter().collect()
     }
 
-    /// Returns the provider requirements of the configuration, plus the providers that only the
-    /// stack's stored objects still use.
+    /// Returns all providers that a stack needs: those that its configuration requires, and those
+    /// that its existing objects use (`stored`).
     ///
-    /// A provider without an entry in the lock file is pinned to its version in `stored`, as long
-    /// as the configuration accepts that version.
+    /// If the lock file has no entry for a provider, the provider keeps its version from `stored`,
+    /// as long as the configuration allows that version.
     pub(super) fn stack_requirements(
         &self,
         requirements: &Requirements,
@@ -229,8 +230,8 @@ impl Installer {
             if requirement.locked.is_none()
                 && let Some(Some(program)) = stored.get(address)
                 && let Ok(SelectedProvider { version, .. }) = SelectedProvider::deserialize(program)
-                // Do not pin a pre-release version. A build from `dev_overrides` has such a
-                // version, which cannot be installed from any source.
+                // Do not require a stored pre-release version. Local builds from `dev_overrides`
+                // get such a version, and no source could supply that version again.
                 && version.pre.is_empty()
                 && requirement.constraint.allows(&version)
             {
@@ -252,9 +253,9 @@ impl Installer {
         let requirement = |address: &ProviderAddress, constraints: String| {
             let own: Address = address.to_string().parse()?;
             let is_required = |name: String| requirements.keys().any(|it| it.to_string() == name);
-            // A lock file written by Terraform lists the provider under Terraform's registry. Use
-            // the address from the lock file in that case, because each registry's builds have
-            // different hashes.
+            // The lock file may list this provider under a different registry, for example if
+            // Terraform wrote the file. Install from that registry, because another registry's
+            // builds would not match the locked hashes.
             let counterpart = own.counterpart().filter(|other| {
                 let entries = &self.lock_file.entries;
                 !entries.contains_key(&own)

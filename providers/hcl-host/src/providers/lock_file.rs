@@ -113,8 +113,8 @@ impl fmt::Display for LockFile {
     }
 }
 
-/// Returns the text of the lock file in `directory`. Reads a little more than the parser accepts,
-/// so that the parser rejects an oversized file.
+/// Returns the text of the lock file in `directory`. Reads at most one byte more than the parser's
+/// size limit, which is enough for the parser to reject an oversized file.
 pub fn read_lock_file(files: &FileAccess, directory: &Path) -> io::Result<String> {
     let file = files.open(&directory.join(LOCK_FILE))?;
     let mut text = String::new();

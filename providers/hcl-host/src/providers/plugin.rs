@@ -27,8 +27,9 @@ pub(super) struct Plugin {
     processes: Arc<Processes>,
     package: Lazy<ProviderPackage>,
     schemas: Lazy<Schemas>,
-    /// The first process, which serves the calls that need no provider configuration. The same
-    /// process may later be configured and serve other calls too.
+    /// The first plugin process acquired for this provider. Serves calls that need no provider
+    /// configuration, such as validation. The process may later be configured and serve other calls
+    /// too.
     first: Lazy<Session>,
     /// Serializes `session_for`, which picks or starts the plugin process for a provider
     /// configuration.
@@ -84,8 +85,9 @@ impl Plugin {
         Ok((schemas, session))
     }
 
-    /// Returns the process for a provider configuration. A process can be configured only once, so
-    /// each distinct configuration needs its own.
+    /// Returns a plugin process that serves the provider configuration `config`, starting a process
+    /// if necessary. A process can be configured only once, so each distinct configuration needs a
+    /// separate process.
     pub(super) async fn session_for(&self, config: &Value) -> Result<Arc<Session>, String> {
         let _choosing = self.choosing.lock().await;
         self.first().await?;
@@ -161,9 +163,9 @@ impl Plugin {
     }
 }
 
-/// Sends a schema request to the process even though the schemas are known, because some providers
-/// initialize themselves during that request. Skipped if the provider declares the request
-/// optional.
+/// Initializes a plugin process by requesting its schemas and discarding the response. The schemas
+/// are already known, but some providers only set themselves up during this request. Does nothing
+/// if the provider declares the request optional.
 async fn initialize(schemas: &Schemas, session: &Session) -> Result<(), String> {
     if schemas.cache.capabilities().get_provider_schema_optional {
         return Ok(());

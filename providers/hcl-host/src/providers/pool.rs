@@ -60,8 +60,11 @@ impl PluginPool {
         }
     }
 
-    /// Like [`Plugins::new`], but reuses processes, and adds the providers of a stack's state.
-    /// Dropping the result closes its ephemeral resources and returns its processes to the pool.
+    /// Like [`Plugins::new`], but reuses plugin processes from this pool. Also includes the
+    /// providers in `stored`, which the stack's existing objects use.
+    ///
+    /// Dropping the returned `Plugins` closes its ephemeral resources and returns its processes to
+    /// the pool.
     ///
     /// # Errors
     ///
@@ -80,8 +83,8 @@ impl PluginPool {
     }
 }
 
-/// The executable and environment with which a process was started. A plan reuses a pooled process
-/// only if the plan would start its own process with an equal `Origin`.
+/// How a plugin process was started: its executable, working directory, environment and sandbox. A
+/// plan can reuse an idle process only if all of these match the plan's own settings.
 #[derive(Clone, PartialEq, Eq)]
 pub(super) struct Origin {
     sha256: String,
@@ -133,8 +136,9 @@ impl Processes {
         runtime.expect("the runtime exists until the drop")
     }
 
-    /// Removes a running process from the pool. With `config`, the process must accept that
-    /// provider configuration.
+    /// Takes an idle plugin process out of the pool for reuse. The process must match `origin`, and
+    /// be running and not expired. If `config` is given, the process must also accept that provider
+    /// configuration.
     pub(super) fn take(&self, origin: &Origin, config: Option<&Value>) -> Option<Arc<Session>> {
         let mut idle = lock(&self.idle);
         let position = idle.iter().rposition(|(session, expiry)| {

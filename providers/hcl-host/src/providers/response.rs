@@ -5,7 +5,7 @@ use anneal_hcl_syntax::Severity;
 use anneal_hcl_value::{Path, Step};
 use anneal_terraform::wire::{self, AttributePath, Selector};
 
-/// The errors and warnings of a call.
+/// Collects the errors and warnings from a call to a provider plugin.
 #[derive(Default)]
 pub(super) struct Reporter {
     diagnostics: Vec<ProviderDiagnostic>,
@@ -39,7 +39,8 @@ impl Reporter {
         self.error(summary, detail)
     }
 
-    /// Records an error diagnostic. Returns an empty string for the caller to wrap in `Err`.
+    /// Records an error diagnostic, and returns an empty string for the caller to wrap in `Err`.
+    /// The `Err` needs no message, because `finish` reports the recorded diagnostic instead.
     pub(super) fn error(&mut self, summary: &str, detail: String) -> String {
         self.diagnostics
             .extend(Response::<()>::error(summary, detail).diagnostics);

@@ -7,9 +7,10 @@ use anneal_terraform::install::{
 
 use super::install::{Sources, explain};
 
-/// Returns the `SelectedProvider` that identifies `package` to engines. Engines do not search the
-/// Terraform configuration's directory for plugins, so a package found in that directory is first
-/// copied into the host directory.
+/// Returns the source address, version and hash by which engines can find the provider `package`.
+///
+/// Engines do not look for plugins inside the Terraform configuration's directory. A package from
+/// that directory is therefore first copied to the host's provider directory.
 pub(super) async fn select(
     sources: &Sources,
     source: &Address,
@@ -46,8 +47,8 @@ async fn select_at(
     if local_executable(&sources.host, &selected).await?.is_some() {
         return Ok(Some(selected));
     }
-    // Do not copy the package if the host has another build of the same version. `install` would
-    // replace that build, and other stacks may be pinned to it.
+    // The host may already have a different build of this provider version, and other stacks may be
+    // pinned to that build. `install` would overwrite it, so skip the installation in that case.
     let is_occupied = installed(&sources.host)
         .await?
         .iter()

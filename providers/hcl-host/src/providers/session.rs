@@ -22,7 +22,8 @@ const EPHEMERAL_TIMEOUT: Duration = Duration::from_secs(30);
 /// up to twice: first with unknown variables, then with their values.
 const MAX_ACCEPTED_CONFIGS: usize = 64;
 
-/// An ephemeral resource that must be closed.
+/// A Terraform ephemeral resource, such as a temporary credential, that the provider has opened.
+/// Holds the request that will close the resource, and the time of its next renewal.
 pub(super) struct OpenEphemeral {
     pub(super) close: CloseEphemeralResourceRequest,
     pub(super) renew_at: Option<RenewalTime>,

@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 use crate::cloud::exchange::url_encode;
 use crate::object::tag::TagLocation;
 
-/// Pairs of property names: a list of action URLs, and a list of Zaqar queues. Aodh stores both
-/// lists in a single field, which has the first name.
+/// Pairs of template properties that Aodh stores in a single field. For example, the URLs in
+/// `alarm_actions` and the Zaqar queues in `alarm_queues` both go into Aodh's `alarm_actions`
+/// field.
 pub(super) const ACTION_LISTS: [(&str, &str); 3] = [
     ("alarm_actions", "alarm_queues"),
     ("ok_actions", "ok_queues"),
@@ -51,9 +52,11 @@ fn items<'a>(properties: &'a Values, name: &str) -> impl Iterator<Item = &'a Val
     list.into_iter().flatten()
 }
 
-/// Removes the `trust+` prefix from an Anneal signal URL. The prefix makes Aodh create a Keystone
-/// trust, which fails if Anneal itself is logged in through a trust. A signal URL contains its own
-/// token and needs no trust.
+/// Removes the `trust+` prefix from an alarm action whose URL sends a signal to Anneal.
+///
+/// The prefix makes Aodh create a Keystone trust to authenticate the call. That fails if Anneal
+/// itself is logged in through a trust. The trust is also unnecessary, because a signal URL
+/// contains its own token.
 fn without_needless_trust(action: String) -> String {
     match action.strip_prefix("trust+") {
         Some(url) if url.contains(&format!("{SIGNAL_PATH}/")) => url.to_owned(),
@@ -144,8 +147,11 @@ impl AlarmFields {
         Some(query.map_or_else(|| value.clone(), Value::from))
     }
 
-    /// Normalizes a Gnocchi resource query, and removes the project restriction that Aodh wraps
-    /// around the query with every write. Returns `None` for the queries of other alarm types.
+    /// Returns an alarm's Gnocchi resource query as normalized JSON, or `None` if this alarm type
+    /// has no such query.
+    ///
+    /// On every write, Aodh wraps the query in an `and` with a project filter. All these wrappers
+    /// are removed.
     fn resource_query(&self, query: &Value) -> Option<String> {
         let text = query.as_str();
         let text = text.filter(|_| self.alarm_type == super::BY_RESOURCES)?;

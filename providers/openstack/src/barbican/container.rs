@@ -1,7 +1,8 @@
 //! Resource types for Barbican containers. A container is a set of named secrets.
 //!
-//! A container has no field for an ownership tag. Anneal can therefore prove that a resource
-//! created a container only if the container has the name that Anneal generated for that resource.
+//! Anneal normally tags an object with the resource that created it, but a container has no field
+//! for a tag. The only proof of ownership is therefore a container name that Anneal generated for
+//! the resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,9 +1,9 @@
 //! `OS::Barbican::Secret`.
 //!
-//! The ownership tag is a metadata entry, which a second request writes after the create. Between
-//! the two requests, the secret is recognized by its generated name. If the template sets the name,
-//! the create request stores the tag in the `mode` field instead, provided that the field is
-//! unused.
+//! Anneal marks its secrets with an ownership tag in their metadata. Writing metadata takes a
+//! second request, so a new secret briefly has no tag. During that time, Anneal recognizes the
+//! secret by its generated name. If the template sets a name but no `mode`, the create request puts
+//! the tag in `mode` instead.
 
 use std::collections::BTreeSet;
 
@@ -49,9 +49,9 @@ async fn metadata(call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
 
 /// Fetches a secret's metadata and adds it to the secret's JSON as `metadata`.
 ///
-/// The create request may have stored the ownership tag in the secret's `mode` field. In the
-/// returned JSON, that tag is moved to the metadata. A tag that is already in the metadata takes
-/// precedence.
+/// Anneal's ownership tag normally lives in the metadata, but the create request may have stored
+/// the tag in the `mode` field. In that case, the returned JSON has a null `mode`, and the tag
+/// appears in the metadata unless the metadata has its own tag.
 async fn with_metadata(call: &Call<'_>, mut secret: Value) -> Result<Value, Failure> {
     let metadata = metadata(call, id(&secret)?).await?.filter(Value::is_object);
     let mut metadata = metadata.unwrap_or_else(|| json!({}));
@@ -210,9 +210,10 @@ impl ResourceType for Secret {
                 _ => return Ok(Some(id(&secret)?.to_owned())),
             }
         }
-        // A create request normally marks its secret with a generated `name`, or with an ownership
-        // tag in `mode`. If the template sets both fields, an interrupted create leaves an unmarked
-        // secret. If such a secret matches the template, fail so that the operator decides.
+        // Anneal recognizes its own secret by a generated `name` or by an ownership tag in `mode`.
+        // If the template sets both fields, neither marker is available. A secret that matches the
+        // template may then come from an interrupted create or from another source. Fail, so that
+        // the operator decides.
         let mode = declared(properties, "mode");
         for secret in &untagged {
             if mode.is_some_and(|mode| secret["mode"] == mode)

@@ -114,8 +114,8 @@ impl ResourceType for VolumeAttachment {
         let (server, volume) = id.split_once(':').unwrap_or((id, ""));
         let volume = call.cloud.read(&VOLUMES, volume).await?;
         let is_this = |volume: &Value| {
-            // An attachment in progress counts as existing. Cinder does not list the server on the
-            // volume yet, so check the volume's status.
+            // Treat an attachment that is still in progress as existing. The volume does not list
+            // the server among its attachments yet, so the only sign is the volume's status.
             is_attached_to(volume, server)
                 || matches!(volume["status"].as_str(), Some("attaching" | "reserved"))
         };

@@ -30,7 +30,7 @@ const EXTEND_IN_USE_VERSION: &str = "3.42";
 /// restored from the backup in a stack snapshot.
 const SOURCES: [&str; 4] = ["image", "imageRef", "snapshot_id", "source_volid"];
 
-/// The properties that need a request after the volume was created.
+/// The properties that are applied by separate requests once the volume exists.
 const FOLLOW_UPS: [&str; 3] = ["backup_id", restore::PROPERTY, "read_only"];
 
 const VOLUME: TypeDescriptor = TypeDescriptor {
@@ -147,8 +147,9 @@ impl ResourceType for Volume {
         let snapshot_backup = snapshot_backup.filter(|_| changed.contains(restore::PROPERTY));
         if let Some(backup) = snapshot_backup {
             overwrite(call, object, backup, properties).await?;
-            // Record the template's `backup_id` as already restored. That backup is older than the
-            // stack snapshot, and a later update must not overwrite the volume with it.
+            // The volume now holds the data from the stack snapshot. The backup in the template's
+            // `backup_id` is older. Mark that backup as already restored, so that a later update
+            // does not overwrite the volume with it.
             if let declared @ Value::String(_) = declared_backup(call, properties).await? {
                 restored = declared;
             }
@@ -217,7 +218,8 @@ impl ResourceType for Volume {
             send_action(call, volume, &retype, None).await?;
             let retyped =
                 poll_until(call, self, volume, |volume| volume["status"] != "retyping").await?;
-            // Refresh the cache, because a retype can change the volume's `multiattach` flag.
+            // Update the cached copy of the volume, because changing the volume's type can change
+            // its `multiattach` flag.
             call.cloud.cache_object(&VOLUMES, &retyped);
             if retyped["volume_type"] == object["volume_type"] {
                 let message = format!(
@@ -314,8 +316,8 @@ impl ResourceType for Volume {
             },
             // `multiattach` is determined by the volume type, so it is not compared.
             ("multiattach", _) => Ok(None),
-            // A volume that was restored from a stack snapshot was created without its declared
-            // source, so Cinder reports no source to compare.
+            // Restoring a stack snapshot creates the volume without the source that the template
+            // declares, such as an image. Cinder then reports no source, so skip the comparison.
             _ if SOURCES.contains(&name) && restore::source(properties).is_some() => Ok(None),
             _ => by_fields(self, call, object, properties, name).await,
         }

@@ -1,15 +1,19 @@
 //! Decides whether an error response proves that an object does not exist.
 //!
-//! An object that is reported absent is recreated or forgotten, so a 404 alone is not enough.
-//! Proxies, the root application in front of an API, a missing extension, an unsupported
-//! microversion and Neutron's policy engine all return 404 for objects that exist.
+//! A mistake is costly, because Anneal recreates or stops tracking an object that seems to be
+//! missing. A 404 alone is not proof. An existing object can also yield a 404 from a proxy, from
+//! the root application in front of an API, or from Neutron's policy engine. So can a missing
+//! extension or an unsupported microversion.
 
 use serde_json::Value;
 
 use crate::cloud::Service;
 
-/// Messages that web frameworks return when no handler matches a request. Nova, Cinder and Glance
-/// use the same envelope for a missing object, with no error code to distinguish the two cases.
+/// The 404 messages that web frameworks return for an unknown URL path. These messages do not prove
+/// that an object is missing.
+///
+/// Nova, Cinder and Glance report an unknown path and a missing object in the same JSON structure,
+/// so only the message text tells the two apart.
 const GENERIC_MESSAGES: [&str; 2] = ["The resource could not be found", "Not Found"];
 
 /// Length of a UUID with dashes, in bytes.

@@ -39,7 +39,7 @@ pub(crate) enum LoginError {
 pub(crate) struct Connection {
     pub(crate) http: Client,
     pub(crate) token: HeaderValue,
-    /// The token's user, project, roles and catalog.
+    /// Keystone's JSON description of the token: its user, project, roles and service catalog.
     pub(crate) description: Value,
     /// When to renew the token, shortly before its expiry. `None` if the expiry is unknown, or if a
     /// caller has already attempted the renewal.

@@ -22,11 +22,11 @@ impl<T> Default for Batches<T> {
 }
 
 impl<T: Send + 'static> Batches<T> {
-    /// Adds `id` to the open batch of `key`, and returns the result for `id`, or `None` if the batch
-    /// ended without a result.
+    /// Adds `id` to the pending batch for `key`, and waits for the result. Returns `None` if the
+    /// batch produced no result for `id`.
     ///
-    /// The request that opens a batch starts a task, which outlives a cancelled caller. The task
-    /// keeps the batch open until `ready` completes, then passes the batch to `send`.
+    /// The first caller of a batch spawns a task. The task waits for `ready` while more IDs arrive,
+    /// and then passes the batch to `send`. Cancelling that caller does not stop the task.
     pub(crate) async fn join<F: Future<Output = ()> + Send>(
         &self,
         key: &'static str,

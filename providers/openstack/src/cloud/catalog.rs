@@ -1,7 +1,8 @@
-//! Reads a token's service catalog to determine the region and endpoints that a configuration
-//! resolves to.
+//! Determines a session's region and service endpoints from the service catalog in its Keystone
+//! token.
 //!
-//! The values come from Keystone, so equivalent configurations yield the same result.
+//! The values come from Keystone, so two configurations that describe the same cloud in different
+//! ways get the same result.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -17,7 +18,8 @@ pub(crate) struct Deployment {
     /// The region in which the session uses the service. `None` if neither the configuration nor
     /// Keystone's catalog names a region.
     pub(crate) region: Option<String>,
-    /// The normalized URLs of all the service's interfaces, or the endpoint override. Never empty.
+    /// The service's normalized URLs for all catalog interfaces, such as `public` and `internal`.
+    /// If the settings override the endpoint with another URL, holds only that URL. Never empty.
     pub(crate) endpoints: BTreeSet<String>,
     /// All regions that offer the service, with the default region first.
     pub(crate) regions: Vec<String>,
@@ -38,7 +40,8 @@ pub(crate) struct Catalog {
 }
 
 impl Catalog {
-    /// Reads Keystone's description of a token that was issued for `settings`.
+    /// Extracts the project, user, admin role and service endpoints from Keystone's JSON
+    /// description of a token. `settings` are the settings that were used to log in.
     pub(crate) fn from_token(token: &Value, settings: &Settings) -> Self {
         let id = |owner: &str| token[owner]["id"].as_str().map(str::to_owned);
         let mut roles = items(&token["roles"]).filter_map(|role| role["name"].as_str());
@@ -75,10 +78,11 @@ fn listed_endpoints<'a>(service: Service, token: &'a Value, interface: &str) -> 
             region: (endpoint["region"].as_str()).or(endpoint["region_id"].as_str()),
             url: endpoint["url"].as_str().unwrap_or_default(),
         }));
-        // Move endpoints with the requested interface to the front, but only those listed under the
-        // official service type. The first endpoint determines the default region. Sorting
-        // endpoints listed under an alias too could therefore select a different region than
-        // existing objects were created in.
+        // The first endpoint determines the default region, so move endpoints with the requested
+        // interface to the front.
+        //
+        // Sort only the endpoints listed under the service's official type name, not under an
+        // alias. Including aliases could change the default region of existing objects.
         if *name == service.service_type() {
             listed.sort_by_key(|endpoint| endpoint.interface != interface);
         }
@@ -133,8 +137,8 @@ fn deployment(service: Service, token: &Value, settings: &Settings) -> Result<De
             region.map_or_else(String::new, |region| format!(" in region {region}"))
         )
     })?;
-    // If the settings override the endpoint with a URL that is not in the catalog, discard the
-    // catalog's URLs. They may belong to a different installation of the service.
+    // `url` is missing from the catalog if the settings override the endpoint. The catalog may then
+    // describe a different installation of the service, so keep only `url`.
     if !endpoints.contains(&normalize(url)) {
         endpoints = BTreeSet::from([normalize(url)]);
     }

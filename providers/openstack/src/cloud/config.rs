@@ -20,7 +20,8 @@ pub(crate) use self::environment::Environment;
 use self::settings::{REGION, Settings};
 use crate::cloud::{format_names, transport};
 
-/// A cloud that is configured on the engine, before a region is selected.
+/// The settings of an OpenStack cloud, from the engine's `clouds.yaml` and `OS_*` variables. Covers
+/// all regions of the cloud.
 #[derive(Clone, Default)]
 pub(crate) struct CloudEntry {
     name: Option<String>,
@@ -103,15 +104,16 @@ impl CloudEntry {
         }
     }
 
-    /// Returns the settings with which this entry's user logs in through a Keystone trust.
+    /// Returns login settings that combine this cloud entry's credentials with the Keystone trust
+    /// `trust`. The resulting token acts on behalf of the user who created the trust.
     fn through_trust(&self, trust: &str, region: Option<&str>) -> Result<Settings, String> {
         let mut choice = Settings::default();
         let default = self.resolve(&choice)?;
         choice.set(REGION, region);
         let mut settings = self.resolve(&choice)?.without_scope();
-        // Always use the default region's `auth_url`. The URL may contain `{region_name}`, and
-        // `region` comes from the submitting user, who must not control where the trustee's
-        // credentials are sent.
+        // The user who submits the stack chooses `region`, and `auth_url` may contain
+        // `{region_name}`. That user could thus redirect this entry's credentials to another
+        // server. To prevent that, always use the default region's `auth_url`.
         settings.set("auth_url", default.get("auth_url"));
         settings.set("trust_id", Some(trust));
         settings.is_trustee = true;
@@ -164,8 +166,8 @@ fn regions(entry: &Value) -> Option<Vec<(String, Settings)>> {
     )
 }
 
-/// Resolves a template's provider configuration. `trustee` is the user to whom Keystone users
-/// delegate their roles.
+/// Converts a template's provider configuration, `given`, to login settings. `trustee` holds the
+/// credentials of Anneal's service user, which acts for other users through Keystone trusts.
 pub(crate) fn resolve(
     given: &Value,
     trustee: Option<&CloudEntry>,

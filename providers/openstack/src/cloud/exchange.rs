@@ -34,7 +34,8 @@ pub(crate) struct ServiceRequest<'a> {
     pub(crate) version: Option<&'static str>,
     /// Additional headers, which replace default headers of the same name.
     pub(crate) headers: HeaderMap,
-    /// Whether the bodies are opaque data instead of JSON. A string `body` is then sent verbatim.
+    /// Whether the request and response bodies are raw data instead of JSON. If set, a string in
+    /// `body` is sent without JSON encoding.
     pub(crate) is_opaque: bool,
 }
 

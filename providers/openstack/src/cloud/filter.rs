@@ -19,10 +19,11 @@ pub(crate) fn parameters(query: &str) -> Vec<(String, String)> {
     url.query_pairs().into_owned().collect()
 }
 
-/// Removes the objects that do not match `query`.
+/// Removes the objects that do not match the filters in the URL query string `query`.
 ///
-/// Each filter must name a top-level field. A repeated filter matches any of its values, and a
-/// map matches a JSON object with a subset of its entries.
+/// Each filter must name a top-level field. A repeated filter, as in `id=a&id=b`, accepts any of
+/// its values. If the field is a map, the filter is a JSON object whose entries must all be in that
+/// map.
 pub(crate) fn retain_matching(service: Service, query: &str, objects: &mut Vec<Value>) {
     let mut filters = parameters(query);
     // Nova treats `name` as a regular expression, so skip that filter. Callers check the name or

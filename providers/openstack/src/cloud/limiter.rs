@@ -1,9 +1,10 @@
-//! Limits the number of concurrent write requests to each service.
+//! Limits the number of concurrent write requests to each service, and serves the newest waiting
+//! request first.
 //!
-//! Without a limit, an overloaded service delays all requests equally. A stack would then finish
-//! all its networks before starting its first server, although servers take longest. Waiting
-//! requests are served newest first, because the newest request is the furthest along its
-//! dependency chain.
+//! The newest request is the furthest along its dependency chain. For example, a server is
+//! requested only after its network exists. Without this priority, an overloaded service delays all
+//! requests equally. A stack would then finish all its networks before starting any server,
+//! although servers take longest.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};

@@ -1,8 +1,7 @@
-//! Reads and lists objects. Concurrent reads in the same collection are batched into a single
-//! listing request.
+//! Reads and lists OpenStack objects. Concurrent reads of the same collection, such as ports, are
+//! combined into a single list request.
 //!
-//! A listing starts only after all reads in its batch were requested, so a read never returns data
-//! that is older than the read itself.
+//! A read never joins a list request that was already sent, so the result cannot predate the read.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, Mutex};
@@ -30,7 +29,7 @@ pub(crate) struct Collection {
     /// Path relative to the service's endpoint, such as `ports`. The path of a nested collection
     /// contains [`PARENT_PLACEHOLDER`].
     pub(crate) path: &'static str,
-    /// Envelope key of a single object, such as `port`.
+    /// The JSON key that wraps a single object, such as `port` in `{"port": {...}}`.
     pub(crate) key: &'static str,
     /// Envelope key of a listing, such as `ports`.
     pub(crate) list_key: &'static str,
@@ -69,7 +68,8 @@ impl Collection {
         Self::plain(Service::LoadBalancer, path, key, list_key)
     }
 
-    /// Creates a collection whose regular listing returns all fields of each object.
+    /// Describes a collection that needs no separate path for detailed listings, because listing
+    /// `path` already returns all fields of each object.
     pub(crate) const fn plain(
         service: Service,
         path: &'static str,
@@ -135,8 +135,8 @@ const MAX_CONCURRENT_READS: usize = 8;
 const MAX_IDS_PER_QUERY: usize = 100;
 /// Number of objects to request per page.
 const PAGE_SIZE: usize = 1_000;
-/// Limits the listing of a collection that cannot filter by ID. A batch of `n` reads lists at most
-/// the newest `n * LISTED_PER_READ` objects, so its cost does not depend on the size of the
+/// Some collections cannot be filtered by ID. To serve a batch of `n` reads from such a collection,
+/// only the newest `n * LISTED_PER_READ` objects are listed. The cost thus does not grow with the
 /// project.
 const LISTED_PER_READ: usize = 2;
 
@@ -263,7 +263,8 @@ impl Cloud {
         let Some(mut body) = response.into_optional_body()? else {
             return Ok(None);
         };
-        // Some services, such as Glance, return an object without an envelope.
+        // Most services wrap the object, as in `{"port": {...}}`. Some, such as Glance, return the
+        // bare object, and their `collection.key` is empty.
         let object = match collection.key {
             "" => body.get("id").is_some().then_some(body),
             key => body.get_mut(key).map(Value::take),
@@ -455,7 +456,8 @@ impl Cloud {
             let mut after = String::new();
             loop {
                 let mut page = self.fetch(collection, &format!("{query}{after}")).await?;
-                // A service that ignores `marker` returns the same page again.
+                // Drop objects that were already seen. A service that ignores the `marker`
+                // pagination parameter returns the same page again.
                 page.objects.retain(|object| {
                     let id = object["id"].as_str();
                     id.is_none_or(|id| ids.insert(id.to_owned()))
@@ -486,7 +488,7 @@ impl Cloud {
         let next = match (link, collection.service) {
             (Some(link), _) => &link["href"],
             (None, Service::Dns) => &body["links"]["next"],
-            // Glance returns the link as a top-level field.
+            // Glance returns the URL of the next page in a top-level `next` field.
             (None, _) => &body["next"],
         };
         Ok(Page {

@@ -32,7 +32,8 @@ const MAX_ACCOUNTS: usize = 4096;
 /// Digest of a set of credentials, including their secrets.
 type CredentialsKey = [u8; 32];
 
-/// A rejected login, and the pause before the same credentials are sent again.
+/// Records that a login was rejected, and how long to wait before trying the same credentials
+/// again.
 #[derive(Clone, Debug)]
 pub(crate) struct Rejection {
     reason: String,
@@ -67,7 +68,8 @@ impl Rejection {
     }
 }
 
-/// The login state of a user and secret, shared across all projects and trusts.
+/// Tracks the login attempts made with one user and secret, such as a password. Logins to different
+/// projects or trusts share the same `Account`.
 #[derive(Default)]
 struct Account {
     /// Serializes logins until one has succeeded, so that a wrong password is sent only once.
@@ -156,9 +158,9 @@ impl Logins {
             (!history.is_verified()).then_some(turn)
         };
         let result = account.attempt(settings).await;
-        // Keystone returns the same 401 for a wrong password and for an inaccessible project. After
-        // rejections in two scopes, try an unscoped login to find out whether the password itself
-        // is wrong.
+        // Keystone returns the same 401 for a wrong password and for an inaccessible project. Once
+        // logins to two different scopes, such as projects, have been rejected, try a login without
+        // a scope. If that login is rejected too, the password is wrong.
         let is_rejected = |failure: &Failure| failure.class == FailureClass::Permanent;
         let needs_probe = result.as_ref().is_err_and(is_rejected) && {
             let history = account.history();

@@ -1,11 +1,11 @@
-//! Cheap requests that make most reads of a server unnecessary.
+//! Cheaper alternatives to fetching a server's full details from Nova.
 //!
-//! Nova calls Neutron twice for each read of a server, to report the security groups. A read
-//! therefore costs over ten times as much as the requests in this module, and frequent reads delay
-//! the very operation that the caller is waiting for.
+//! For each full read, Nova calls Neutron twice to get the security groups. A full read thus costs
+//! over ten times as much as the requests in this module. Polling with full reads slows down the
+//! operation that the caller is waiting for.
 //!
-//! **Invariant:** these requests never show that a server is ready or absent. If they fail or find
-//! nothing, the caller reads the server.
+//! **Invariant:** only a full read can show that a server is ready or absent. If a request in this
+//! module fails or finds nothing, the caller falls back to a full read.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex};
@@ -39,8 +39,9 @@ impl Transition {
     };
 }
 
-/// Extra entries to request when listing the servers that are building or being deleted, beyond the
-/// number being polled. The list may also contain servers of other stacks in the project.
+/// Headroom in the `limit` of a request that lists the servers being built or deleted. The limit is
+/// the number of polled servers plus this value, because the response may also include servers of
+/// other stacks in the project.
 const MAX_OTHER_SERVERS: usize = 20;
 
 /// Per-session state that lets concurrent calls to [`Cloud::is_in_transition`] share a single
@@ -69,8 +70,9 @@ fn holds_servers(collection: &Collection) -> bool {
 }
 
 impl Cloud {
-    /// Returns `true` if the object is a server that Nova lists as being in `transition`. Concurrent
-    /// checks share a request.
+    /// Returns whether Nova lists the server `id` as still building or still being deleted, as
+    /// selected by `transition`. Returns `false` for objects other than servers. Concurrent calls
+    /// share a single list request.
     pub(crate) async fn is_in_transition(
         self: &Arc<Self>,
         collection: &Collection,

@@ -73,12 +73,12 @@ impl Service {
         self.catalog_types()[0]
     }
 
-    /// Returns the URL to which the service's request paths are relative, or `None` if `endpoint`
-    /// is not an HTTP URL.
+    /// Returns the service's base URL, including the API version, or `None` if `endpoint` is not an
+    /// HTTP URL.
     ///
-    /// Each service has a single current major version, so the URL is derived without version
-    /// discovery. The links in a version document often name the public interface, and would
-    /// bypass the configured interface or override.
+    /// OpenStack's version discovery is not used. Each service has only one current major version.
+    /// Discovery also tends to return the public URL, even if the user configured another interface
+    /// or endpoint.
     pub(crate) fn base_url(self, endpoint: &str, project: Option<&str>) -> Option<Url> {
         let mut url = Url::parse(endpoint).ok()?;
         let segments = url.path_segments()?.filter(|it| !it.is_empty());

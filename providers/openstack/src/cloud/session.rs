@@ -1,8 +1,8 @@
-//! An authenticated session, and the renewal of its token.
+//! An authenticated OpenStack session, and the renewal of its token.
 //!
-//! A session's project, user and endpoints never change, so all requests of one operation reach
-//! the same place. A session that no longer matches the cloud is retired, and the next operation
-//! opens a new session.
+//! A session's project, user and endpoints never change, so an operation cannot switch to another
+//! project or endpoint halfway. If these values become outdated, the session is marked as retired,
+//! and the next operation opens a new session.
 
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
@@ -18,16 +18,17 @@ use crate::cloud::config::settings::{REGION, Settings};
 use crate::cloud::config::{self, CloudEntry, Environment};
 use crate::cloud::login::Logins;
 
-/// Minimum age before a session may be retired because its endpoints look stale. Limits the rate of
-/// logins during an outage.
+/// When a session's endpoints seem outdated, the session is replaced by logging in again. The
+/// session must be at least this old, so that an outage does not cause a flood of logins.
 const MIN_AGE_TO_RETIRE: Duration = Duration::from_secs(10);
 
 /// The inputs of a login. Files are read again for each login, so rotated secrets are picked up.
 pub(crate) struct Credentials {
     /// The stack's provider configuration.
     pub(crate) config: Value,
-    /// The sandbox of the namespace that logs in. Stored here, because a background task may renew
-    /// the token outside a provider call.
+    /// The secrets and host access rules of the Anneal namespace that owns this session. Stored
+    /// here because a background task may renew the token when no provider call is running to
+    /// supply them.
     pub(crate) sandbox: Sandbox,
     pub(crate) trustee: Option<CloudEntry>,
     pub(crate) logins: Arc<Logins>,
@@ -88,10 +89,12 @@ impl Session {
         self.connection()
     }
 
-    /// Logs in again to replace the token of `expired`, unless another caller already has.
+    /// Logs in again to replace the token of `expired`. Does nothing if another caller has already
+    /// replaced the token.
     ///
-    /// Every failure is reported as transient, even a rejected password. Otherwise, rotating the
-    /// password while an operation waits for a server would make the operation abandon that server.
+    /// Every failure is reported as transient, even a rejected password. The password may be
+    /// rotated while an operation waits for a server, and a permanent failure would make the
+    /// operation abandon that server.
     pub(crate) async fn renew(&self, expired: &Arc<Connection>) -> Result<(), Failure> {
         let _renewal = self.renewal.lock().await;
         if !Arc::ptr_eq(&self.connection(), expired) {

@@ -15,7 +15,8 @@ use crate::cloud::error_chain;
 /// Timeout of one HTTP request. A busy service can take much longer than an interactive client
 /// would wait.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
-/// Timeout for establishing a connection, after which the request is known to have had no effect.
+/// Timeout for establishing a connection. If this timeout expires, the request was never sent, so
+/// it cannot have had any effect.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of idle connections kept open per service.
 const IDLE_CONNECTIONS: usize = 32;
@@ -69,10 +70,10 @@ pub(crate) fn client(settings: &Settings) -> Result<Client, String> {
     client.map_err(|error| format!("invalid TLS settings: {}", error_chain(&error)))
 }
 
-/// Sends a request, and repeats the request with the same method and body after a redirect.
+/// Sends a request, and follows redirects with the same method and body.
 ///
-/// The HTTP client's own policy would turn a `POST` into a `GET`, whose success would be mistaken
-/// for the success of the `POST`.
+/// `reqwest`'s built-in redirect handling would turn a `POST` into a `GET`. A successful `GET`
+/// would then look as if the `POST` had succeeded.
 pub(crate) async fn send(request: RequestBuilder) -> reqwest::Result<Response> {
     let (client, request) = request.build_split();
     let mut request = request?;

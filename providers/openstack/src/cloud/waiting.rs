@@ -7,12 +7,14 @@ use anneal_provider::{BootTime, CallContext};
 /// Polling interval at the start of a wait.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Upper bound on the polling interval, before it is aligned to a polling round.
+/// Upper bound on the polling interval, before `until_next_round` rounds the interval up.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The polling interval is the elapsed time divided by this value, so long operations are polled
-/// less often. Even after polls are aligned to shared polling rounds, the delay in noticing
-/// completion is at most an eighth of the operation's duration.
+/// The polling interval is the time waited so far divided by this value, so long operations are
+/// polled less often.
+///
+/// `until_next_round` may round the interval up to twice its length. Completion is therefore
+/// noticed within an eighth of the operation's duration.
 const POLL_INTERVAL_DIVISOR: u32 = 16;
 
 /// Sleeps between the iterations of a polling loop. From the first sleep until the poller is
@@ -48,11 +50,12 @@ impl<'a> Poller<'a> {
     }
 }
 
-/// Returns the time until the next poll. `pause` is rounded up to `MIN_POLL_INTERVAL` times a power
-/// of two, and polls happen when the clock reaches a multiple of that interval.
+/// Returns the time until the next poll, chosen so that concurrent calls poll at the same moment
+/// and share a list request. Polling servers individually would load Nova and Neutron nearly as
+/// much as creating them.
 ///
-/// Calls with similar intervals therefore poll at the same moment and share a list request. Polling
-/// servers individually would put nearly as much load on Nova and Neutron as creating them.
+/// The interval is `MIN_POLL_INTERVAL`, doubled until it is at least `pause`. The next poll is due
+/// when the clock reaches a multiple of that interval.
 fn until_next_round(pause: Duration, now: BootTime) -> Duration {
     let mut interval = MIN_POLL_INTERVAL;
     while interval < pause {

@@ -28,7 +28,8 @@ impl LogStore {
         }
     }
 
-    /// Returns an error if `ids`, which are in the log of `leader`, contradict a committed entry.
+    /// Checks the log IDs that `leader` has sent against the local log. Returns an error if this
+    /// member has committed a different entry at the index of any of `ids`.
     pub(crate) fn check_leader_entries(
         &self,
         leader: &Vote,

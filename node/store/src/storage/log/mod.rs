@@ -73,7 +73,8 @@ struct LogStoreState {
     last: Option<LogId>,
     purged: Option<LogId>,
     vote: Option<Vote>,
-    /// Maps each member to the latest term in which this member voted for it or followed it.
+    /// For each candidate or leader, by member ID: the latest Raft term in which the local member
+    /// voted for that candidate or followed that leader.
     vote_history: BTreeMap<u64, u64>,
     /// The last entry known to be committed. Entries up to this one are never truncated.
     committed: Option<LogId>,
@@ -129,9 +130,9 @@ impl LogStore {
         let mut db = open::database(directory, &tune)?;
         let acknowledged = Watermark::open(directory)?;
         let state = open::load_state(&db, cache_bytes, seals)?;
-        // Check for lost writes by comparing RocksDB's sequence number with the last acknowledged
-        // sequence number. This must precede any new write, which would advance the number and hide
-        // the loss.
+        // RocksDB numbers its writes. If its latest number is below the number of the last
+        // acknowledged write, data was lost. Check this before any new write, which would advance
+        // the number and hide the loss.
         open::check_end(&state, db.latest_sequence_number(), acknowledged.value())?;
         if reencrypt::is_due(&db, seals)? {
             reencrypt::reencrypt(&db, seals)?;
@@ -227,11 +228,11 @@ impl LogStore {
         self.shared.lock().vote_history.clone()
     }
 
-    /// Prunes the vote history, keeping the members for which `stays` returns `true`. The change is
+    /// Removes from the vote history each member for which `stays` returns `false`. The change is
     /// persisted with the next vote.
     ///
-    /// The member that this member last voted for or followed is always kept. That member may have
-    /// just joined, through a membership change that has not reached this log yet.
+    /// The candidate or leader in the current vote is never removed. That member may have joined so
+    /// recently that the local log does not list it yet.
     pub(crate) fn retain_vote_history(&self, stays: impl Fn(u64) -> bool) {
         let mut state = self.shared.lock();
         let voted_for = state.vote.map(|vote| vote.leader_id.node_id);
@@ -320,8 +321,9 @@ impl LogStore {
             .map_or(cached_from, |entry| entry.log_id.index + 1);
         let bytes: usize = entries.iter().map(cache::cost).sum();
         if next == cached_from && next < end && bytes < max_bytes {
-            // Read the remaining entries from the cache. If they were evicted while the lock was
-            // released, they are durable and can be read from disk.
+            // Read the remaining entries from the cache. They may have been evicted while the lock
+            // was released. Only entries that are already on disk get evicted, so fall back to the
+            // disk in that case.
             let state = self.shared.lock();
             if state.cache.first().is_some_and(|first| first <= next) {
                 entries.extend(state.cache.range(next, end, max_bytes - bytes));

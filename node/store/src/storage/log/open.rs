@@ -24,13 +24,14 @@ use crate::{
 /// Memtable size at which log entries are flushed to a table file. Entries are never overwritten in
 /// normal operation, so a larger memtable would cost memory without saving writes.
 const MEMTABLE_BYTES: usize = 4 << 20;
-/// Number of unflushed memtables at which RocksDB stops writes. Absorbs a burst on a slow disk.
+/// RocksDB blocks writes once this many memtables are waiting to be flushed. The value is high
+/// enough to buffer a burst of writes on a slow disk.
 const MAX_MEMTABLES: i32 = 8;
 /// Maximum size of RocksDB's write-ahead log (WAL), as a multiple of the memtable size. This also
 /// limits the replay at startup.
 ///
-/// The metadata memtable never fills up, so without a limit it would keep every WAL file since its
-/// first write from being deleted.
+/// RocksDB keeps a WAL file until all memtables with data from that file are flushed. The metadata
+/// memtable never fills up, so only this limit forces it to flush.
 const WAL_MEMTABLES: u64 = 4;
 
 /// Opens the log database. `tune` can override any database-wide option.
@@ -86,8 +87,8 @@ pub(super) fn load_state(db: &DB, cache_bytes: usize, seals: &Seals) -> io::Resu
     let vote = read_meta(db, VOTE)?.map(codec::raft::read_vote);
     let mut vote_history =
         read_meta(db, VOTE_HISTORY)?.map_or_else(BTreeMap::new, codec::raft::read_vote_history);
-    // Older releases stored only the latest vote and no vote history, so make sure that the history
-    // includes that vote.
+    // Add the latest vote to the history. A database written by an older release has that vote but
+    // no stored history.
     vote_history.extend(vote.map(|vote| (vote.leader_id.node_id, vote.leader_id.term)));
     let mut state = LogStoreState {
         cache: EntryCache::new(cache_bytes),

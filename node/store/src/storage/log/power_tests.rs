@@ -89,8 +89,9 @@ async fn saved_vote_survives_power_failure() {
     }
 }
 
-/// The vote history must be durable. This member uses the history to detect that a peer has
-/// forgotten its own candidacy because the peer's files were rolled back.
+/// The vote history records the latest term in which each peer was a candidate or leader. A peer
+/// that later reports a lower term has had its files rolled back. That check works only if the
+/// history is durable.
 #[tokio::test]
 async fn vote_history_survives_later_votes_and_power_failure() {
     let directory = tempfile::tempdir().unwrap();

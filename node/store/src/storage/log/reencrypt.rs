@@ -22,8 +22,8 @@ use crate::{
     storage::{cipher::missing_keys_error, io_error},
 };
 
-/// Metadata key that stores the ID of the data key used for all entries. Absent if some entries may
-/// be plaintext.
+/// Name of the metadata record that says which encryption key (by ID) all log entries use. The
+/// record is absent if some entries may be unencrypted.
 const SEALED: &[u8] = b"sealed";
 /// Size of the write batches used for re-encryption.
 const BATCH_BYTES: usize = 1 << 20;
@@ -41,8 +41,8 @@ pub(super) fn is_due(db: &DB, seals: &Seals) -> io::Result<bool> {
 /// Re-encrypts all entries with the current key and removes their previous versions from the table
 /// files.
 pub(super) fn reencrypt(db: &DB, seals: &Seals) -> io::Result<()> {
-    // Read the key ID before converting any entry. If the key is rotated during the conversion, the
-    // remaining entries use the newer key, so no entry has a key older than the recorded ID.
+    // This key ID is recorded at the end, as a guarantee that no entry uses an older key. Read the
+    // ID first, so that the guarantee holds even if the key is rotated during the conversion.
     let key = seals.current();
     // Skip the conversion for a new log. RocksDB's sequence number is 0 until the first write.
     if db.latest_sequence_number() > 0 {
@@ -180,8 +180,8 @@ mod tests {
             .unwrap();
         drop(log);
         assert!(!contains_plaintext(directory), "{seals:?}");
-        // Reopen the log to run the startup check for lost writes. The check fails if re-encryption
-        // left the log behind its last acknowledged write.
+        // Opening the log fails if acknowledged writes appear to be missing. Reopen the log to
+        // verify that re-encryption does not trigger this check.
         let log = LogStore::open_sealed(directory, 1 << 10, seals).unwrap();
         assert_eq!(log.last(), Some(id(ENTRIES_WRITTEN)));
     }

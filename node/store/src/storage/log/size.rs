@@ -5,7 +5,8 @@
 
 use std::collections::VecDeque;
 
-/// Number of bytes between samples. Precise enough for logs of hundreds of MiB.
+/// `LogSize` records a sample each time the log grows by this many bytes. The resulting size
+/// estimates are precise enough for logs of hundreds of MiB.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
 /// Tracks how many bytes have been appended to the Raft log. Periodic samples of the total give an

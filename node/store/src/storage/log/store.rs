@@ -155,9 +155,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.check_uncommitted(index)?;
         self.write_and_wait(|done| WriteRequest::TruncateFrom { index, done })
             .await?;
-        // Truncate the cache only after the writer thread has truncated the log on disk. Until
-        // then, that thread may still complete earlier appends and mark their indexes as durable in
-        // the cache.
+        // The writer thread has now truncated the log on disk, so the cache can be truncated too.
+        // In the opposite order, the thread could still finish an earlier append and mark the
+        // removed indexes as durable in the cache.
         let mut state = self.shared.lock();
         state.cache.truncate_from(index);
         state.size.truncate_from(index);
@@ -175,9 +175,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut state = self.shared.lock();
         state.cache.purge(upto.index);
         state.size.purge(upto.index);
-        // Keep the log ID with the higher index. Plain `max` would compare terms first, and `upto`
-        // (the end of a checkpoint) can have a lower term than an earlier, uncommitted entry in
-        // this log.
+        // Compare by index, because plain `max` would compare terms first. `upto` is the last entry
+        // of a checkpoint. An uncommitted entry in this log can have a lower index than `upto` but
+        // a higher term.
         state.purged = Some(max_by_index(state.purged, upto));
         state.last = Some(max_by_index(state.last, upto));
         Ok(())
@@ -233,7 +233,8 @@ mod tests {
             payload: EntryPayload::Blank,
         });
         log.append(uncommitted, IOFlushed::noop()).await.unwrap();
-        // Purge up to a checkpoint sent by the leader of term 7.
+        // Simulate installing a checkpoint from a new leader (term 7). The checkpoint ends at term
+        // 5, index 10, so it has a lower term but a higher index than the local entries.
         log.purge(id(5, 10)).await.unwrap();
         let state = log.get_log_state().await.unwrap();
         assert_eq!(state.last_purged_log_id, Some(id(5, 10)));
@@ -261,7 +262,8 @@ mod tests {
         let refused = log.truncate_after(Some(id(1, 4))).await.unwrap_err();
         assert!(refused.to_string().contains("up to 5"), "{refused}");
         log.truncate_after(Some(id(1, 8))).await.unwrap();
-        // Entry 7 was applied, although its commit index was never saved to the log.
+        // Simulate applying entry 7 while the saved commit index is still 5. An applied entry is
+        // committed, so truncating it must fail.
         log.mark_committed(id(1, 7));
         log.truncate_after(Some(id(1, 6))).await.unwrap_err();
         assert_eq!(log.last(), Some(id(1, 8)));

@@ -64,8 +64,9 @@ impl Watermark {
         self.file.sync_data()
     }
 
-    /// Records that all writes up to `sequence` are durable and about to be acknowledged. `last` is
-    /// the last entry index, if entries were written.
+    /// Records that all writes up to RocksDB's sequence number `sequence` are on disk. Called
+    /// before those writes are acknowledged. `last` is the index of the last log entry among the
+    /// writes, if any.
     pub(super) fn raise(&mut self, last: Option<u64>, sequence: u64) -> io::Result<()> {
         let index = last.unwrap_or(self.value.index);
         self.value = Acknowledged { index, sequence };

@@ -30,8 +30,10 @@ use crate::{
     types::{Entry, LogId, TypeConfig, Vote},
 };
 
-/// Maximum size of a group of writes that is flushed together. Flushing 1 MiB costs little more
-/// than flushing 4 KiB, but a larger group delays its first write.
+/// Maximum number of bytes that the writer flushes to disk at once.
+///
+/// Grouping writes is efficient: flushing 1 MiB costs little more than flushing 4 KiB. The size is
+/// limited because the first write must wait for the whole group.
 const MAX_GROUP_BYTES: usize = 4 << 20;
 /// Maximum number of writes per group, which bounds the delay of the first write.
 const MAX_GROUP_WRITES: usize = 4096;
@@ -48,16 +50,19 @@ pub(super) enum WriteRequest {
     },
     Vote {
         vote: Vote,
-        /// Maps each member to the latest term in which this member voted for it or followed it. A
-        /// peer that later reports a lower term has had its files rolled back. The last vote alone
-        /// would reveal a rollback only for the most recent candidate.
+        /// For each candidate or leader, by member ID: the latest term in which the local member
+        /// voted for or followed that peer.
+        ///
+        /// If the peer later reports a lower term, its files were rolled back to an older copy. The
+        /// latest vote alone would allow this check for only one peer.
         vote_history: BTreeMap<u64, u64>,
         done: ResultSender,
     },
     /// Saves the commit index without a flush, since a lost value is recovered from the leader.
     Committed(Option<LogId>),
-    /// Saves the roster. The write is only flushed if `done` is set, since a lost update can be
-    /// recovered from the peers.
+    /// Saves the roster of member addresses and acknowledged Raft state. Syncs to disk only if a
+    /// caller waits on `done`. Other updates may be lost in a crash, because peers can supply them
+    /// again.
     Roster {
         roster: Vec<u8>,
         done: Option<ResultSender>,
@@ -79,7 +84,8 @@ pub(super) type ResultSender = oneshot::Sender<io::Result<()>>;
 pub(super) struct LogWriter {
     queue: Option<SyncSender<WriteRequest>>,
     thread: Option<JoinHandle<()>>,
-    /// The thread owns the sender, so the channel closes when the thread exits.
+    /// Detects the exit of the writer thread. That thread owns the channel's sender, so the channel
+    /// closes when the thread exits.
     alive: watch::Receiver<()>,
 }
 
@@ -289,9 +295,9 @@ impl WriteGroup {
                 self.completions.extend(done.map(Completion::Reply));
             }
             WriteRequest::TruncateFrom { index, done } => {
-                // Sync the truncation to disk. A checkpoint may replace the truncated entries, and
-                // checkpoints are synced separately. Without this sync, a crash could leave both
-                // the checkpoint and the old entries.
+                // A checkpoint may be about to replace the truncated entries, and checkpoints are
+                // synced to disk independently of the log. Sync the truncation too. Otherwise a
+                // crash could leave the new checkpoint next to the old entries.
                 self.sync = true;
                 let last_kept = index.saturating_sub(1);
                 self.truncated_to = Some(

@@ -11,7 +11,7 @@ use crate::cloud::exchange::url_encode;
 
 const DEFAULT_SCOPE: &str = "openid profile";
 
-/// The source of the access token.
+/// How to obtain the OpenID Connect access token that is exchanged for a Keystone token.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Flow {
     /// The access token is given directly in the cloud's settings.
@@ -23,7 +23,8 @@ pub(super) enum Flow {
 }
 
 impl Flow {
-    /// Returns the flow for an `auth_type` without its version prefix.
+    /// Returns the OpenID Connect flow that `auth_type` selects, if any. The caller must strip the
+    /// `v3` prefix: pass `oidcpassword`, not `v3oidcpassword`.
     pub(super) fn named(auth_type: &str) -> Option<Self> {
         match auth_type {
             "oidcaccesstoken" | "accesstoken" => Some(Self::AccessToken),

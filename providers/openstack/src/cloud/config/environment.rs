@@ -25,7 +25,8 @@ const FILES: [(&str, Option<&str>); 3] = [
 /// The variables of a process, and the directories that may hold its `clouds.yaml`.
 pub(crate) struct Environment {
     pub(super) variables: BTreeMap<String, String>,
-    /// In descending order of precedence.
+    /// The directories to search for configuration files such as `clouds.yaml`, highest precedence
+    /// first.
     pub(super) directories: Vec<PathBuf>,
     pub(super) sandbox: Sandbox,
 }
@@ -92,9 +93,10 @@ impl Environment {
         }))
     }
 
-    /// Reads and merges the OpenStack configuration files. The files in `OS_CLIENT_CONFIG_PATH`
-    /// have the lowest precedence. They are overridden by the first readable file for each entry of
-    /// `FILES`, in order.
+    /// Reads and merges the OpenStack configuration files. Later files override earlier files.
+    ///
+    /// The files in `OS_CLIENT_CONFIG_PATH` come first. Then, for each name in `FILES`, the first
+    /// readable file with that name is merged in.
     pub(super) fn read_files(&self) -> Result<Value, String> {
         if !self.sandbox.inherits_environment() {
             let namespace = self.sandbox.namespace().unwrap_or_default();

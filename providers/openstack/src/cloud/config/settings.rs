@@ -86,8 +86,9 @@ pub(crate) struct Settings {
     /// The secrets and host access rules of the Anneal namespace on whose behalf the login is
     /// performed.
     pub(crate) sandbox: Sandbox,
-    /// Whether these settings belong to the trustee, the user to whom Keystone users delegate their
-    /// roles. If so, all file paths in the settings come from the engine's administrator.
+    /// Whether these are the settings of Anneal's service user, which acts for other users through
+    /// Keystone trusts. If so, all file paths in the settings come from the engine's administrator,
+    /// not from a template.
     pub(crate) is_trustee: bool,
     values: BTreeMap<String, String>,
 }
@@ -155,13 +156,15 @@ impl Settings {
         };
     }
 
-    /// Adds a layer that takes precedence key by key.
+    /// Copies all settings from `layer`, overwriting existing values with the same key.
     pub(super) fn extend(&mut self, layer: &Self) {
         self.values.extend(layer.values.clone());
     }
 
-    /// Like [`Self::extend`], but a name in `layer` also removes the corresponding ID, which a
-    /// login would otherwise prefer. For example, `project_name` removes `project_id`.
+    /// Copies all settings from `layer`, like [`Self::extend`], and also lets names override IDs.
+    ///
+    /// For example, a login ignores `project_name` if `project_id` is set. So if `layer` sets
+    /// `project_name`, the existing `project_id` is removed.
     pub(super) fn override_with(&mut self, layer: &Self) {
         for (id, name) in REFERENCES {
             if layer.get(name).is_some() {
@@ -191,9 +194,9 @@ impl Settings {
             if self.get(&id).or(self.get(&name)).is_some() {
                 continue;
             }
-            // Fall back to `domain_id` or `domain_name` only if a project is set. They then name
-            // the domain of both the user and the project. Without a project, they request a
-            // domain-scoped token instead.
+            // `domain_id` and `domain_name` have two meanings. If a project is set, they give the
+            // default domain of both the user and the project. Otherwise they request a
+            // domain-scoped token, and must not be used as a default here.
             let shared = |key| self.get(key).filter(|_| has_project);
             let (key, value) = match (shared("domain_id"), shared("domain_name")) {
                 (Some(value), _) => (id, value),

@@ -48,9 +48,11 @@ fn engine(variables: &[(&str, &str)]) -> (TempDir, Environment) {
     (directory, environment)
 }
 
-/// Resolves the provider configuration `given` to login settings, with `variables` as the engine's
-/// environment. The cloud entry `main`, if available, supplies the trustee: the user that logs in
-/// with Keystone trusts.
+/// Resolves the provider configuration `given` to login settings. `variables` are the engine's
+/// environment variables.
+///
+/// Logins through a Keystone trust use the credentials of the cloud entry `main`, if that entry is
+/// available.
 fn resolved(given: &Value, variables: &[(&str, &str)]) -> Result<Settings, String> {
     let (_directory, environment) = engine(variables);
     let trustee = CloudEntry::load(Some("main"), &environment).ok();
