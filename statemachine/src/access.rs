@@ -74,14 +74,14 @@ pub struct Token {
     /// revoked.
     pub expires_ms: Option<u64>,
     pub created_by: Option<Text>,
-    /// The identity on whose behalf the token acts in plan reviews. If `None`, the token counts as
-    /// a separate identity.
+    /// The identity that owns the token. Plan reviews treat the token and its owner as the same
+    /// person. If `None`, the token counts as a separate identity.
     pub owner: Option<Text>,
 }
 
 impl Token {
-    /// Returns whether the token uses a plan review feature: an `owner` or the planner role.
-    /// Earlier releases cannot store such a token.
+    /// Returns whether the token has an `owner` or the planner role. Both were introduced with plan
+    /// reviews, so members that run an earlier release cannot store such a token.
     pub(crate) const fn uses_reviews(&self) -> bool {
         let mut grants: &[Grant] = &self.grants;
         while let [grant, rest @ ..] = grants {

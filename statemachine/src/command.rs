@@ -38,9 +38,11 @@ use bytes::Bytes;
 /// The leader's time when it proposed a command. This is the state machine's only source of time.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Stamp {
-    /// The state machine's clock, in milliseconds: the last stamp in the log plus the monotonic
-    /// time elapsed since the leader was elected. This "state time" never jumps, so all deadlines
-    /// use it.
+    /// The state machine's clock ("state time"), in milliseconds. Unlike wall time, this clock
+    /// never jumps, so all deadlines use it.
+    ///
+    /// A newly elected leader continues from the last timestamp in the log, and adds the time
+    /// elapsed on its monotonic clock.
     pub state_ms: u64,
     /// Wall time in milliseconds since the Unix epoch. Used for display and to determine the age of
     /// requests.
@@ -64,7 +66,8 @@ pub enum CommandKind {
     /// Expires an engine's lease. Instances with an action in flight on the engine become
     /// `Unknown`.
     ExpireEngine(EngineRef),
-    /// Stops assigning new work to this engine incarnation.
+    /// Stops assigning new work to an engine. Unlike `DrainMember`, the effect ends when the engine
+    /// restarts and registers again.
     DrainEngine(EngineRef),
     /// Declares a host permanently gone. The instances on that host are removed from the state,
     /// without any attempt to delete their objects.
@@ -80,7 +83,8 @@ pub enum CommandKind {
     Advance,
     /// Assigns work to engines. Each item is validated independently.
     Assign {
-        /// The assignments. Items of the same chunk must be in dependency order.
+        /// The assignments. Items with the same `chunk` form a batch that one engine runs
+        /// sequentially, so they must be listed in dependency order.
         items: Vec<AssignItem>,
     },
     /// Reports action results from engines. Each item is validated independently.
@@ -90,7 +94,8 @@ pub enum CommandKind {
     },
     /// Reports the results of background drift checks.
     Observe {
-        /// The observations, each of which is validated independently.
+        /// The results of drift checks. Each result is accepted or discarded independently of the
+        /// others.
         items: Vec<ObserveItem>,
     },
     /// Retries a resource immediately, on an operator's request.
@@ -130,13 +135,14 @@ pub enum CommandKind {
         /// if the stack repairs drift automatically.
         with_next_change: bool,
     },
-    /// Fires all deadlines that have passed at the command's state time.
+    /// Times out stack operations and drops uncommitted staged changes whose deadline has passed.
+    /// The command's timestamp, `state_ms`, serves as the current time.
     FireDeadlines,
     /// Removes old revisions and events of a stack.
     ExpireHistory {
         stack: StackId,
-        /// The newest revision whose rollback data is removed. Data that is needed to return to the
-        /// last settled revision or to a snapshot is kept regardless.
+        /// Rollback data is removed for all revisions up to and including this revision. Enough
+        /// data is always kept to restore a snapshot or the last revision that converged.
         revisions_through: Revision,
         /// Events before this log index are removed.
         events_before: u64,
@@ -170,8 +176,9 @@ pub enum CommandKind {
     /// Atomically writes or deletes key-value records that belong to a namespace, such as its
     /// policy and secrets.
     WriteRecords {
-        /// The client's request id, for deduplication. `None` for writes that the leader initiates,
-        /// which guard against duplicates with expected record versions.
+        /// The client's request id, for deduplication. `None` if the leader initiated the write.
+        /// Such a write specifies the version that each record must have, so a duplicate is
+        /// rejected anyway.
         request: Option<RequestId>,
         writes: Vec<RecordWrite>,
         audit: Option<RecordAudit>,
@@ -191,15 +198,18 @@ pub enum CommandKind {
         /// The signal's payload, which the state machine does not interpret.
         body: Bytes,
     },
-    /// Releases a resource that is waiting at a hook.
+    /// Lets a resource continue past a hook. A hook is a breakpoint before or after an action, at
+    /// which the resource waits for this command.
     ClearHook {
         request: RequestId,
         stack: StackId,
         resource: Text,
         hook: Hook,
     },
-    /// Approves actions that are waiting for an operator. Also carries the remaining approvals of
-    /// an applied plan that has too many for a single log entry.
+    /// Approves actions that are waiting for an operator.
+    ///
+    /// Also used when a plan contains more approvals than fit in one log entry. The remaining
+    /// approvals then follow in `Approve` commands.
     Approve {
         request: RequestId,
         stack: StackId,
@@ -246,8 +256,9 @@ pub enum CommandKind {
     },
     /// Starts a new cluster from a backup or from the files of a single surviving member.
     ///
-    /// Actions performed after the state was saved are unknown. All engines are therefore expired,
-    /// the cluster is paused, and new ids start above this entry's index.
+    /// The old cluster may have done more work after this state was saved. As a precaution, this
+    /// command expires all engines and pauses the cluster. New ids start above the index of this
+    /// log entry.
     Rebootstrap,
 }
 
@@ -347,8 +358,8 @@ pub struct Settings {
     /// one failure reset. A change that adds or removes dependency edges costs more (see
     /// `item_cost`). Must be at least 1.
     pub items_per_entry: u32,
-    /// Maximum number of dependents per log entry that are notified when a dependency becomes
-    /// settled or unsettled. Must be at least 1.
+    /// When a resource reaches or leaves its desired state, its dependents are notified. This is
+    /// the maximum number of such notifications per log entry. Must be at least 1.
     pub notifications_per_entry: u32,
 }
 
@@ -358,16 +369,18 @@ pub const fn item_cost(edges: usize) -> usize {
     1 + edges / 2
 }
 
-/// The settings that this release writes to the log when it bootstraps a cluster. Use these
-/// defaults for nothing else, because members on other releases may have different defaults.
+/// The initial settings of a new cluster, which are written to the log at bootstrap.
+///
+/// All other code must use the replicated settings. Defaults can differ between releases, so
+/// members that relied on them could disagree.
 impl Default for Settings {
     fn default() -> Settings {
         Settings {
             // Duplicate requests are detected for one day. No client is expected to retry for
             // longer.
             request_window_ms: 24 * 60 * 60 * 1000,
-            // Ten minutes is ample time between two parts of a staged change. The parts are
-            // proposed back to back, and even a leader election takes less time.
+            // A large change is written to the log in consecutive parts, and expires if no part
+            // arrives for this long. Ten minutes is ample, even if a leader election intervenes.
             stage_lifetime_ms: 10 * 60 * 1000,
             max_resources: 1_000_000,
             // Retries after 1, 2, 4 and 8 s, so a failure is reported after about 15 s.

@@ -29,11 +29,11 @@ pub use process::ProcessSandbox;
 pub use user::UnixUser;
 pub(crate) use user::{as_member, is_switched};
 
-/// The header that a member adds to HTTP requests made on behalf of a namespace with a policy.
+/// The header that marks HTTP requests sent on behalf of a namespace with a policy.
 ///
-/// Such a request may target a member's own API. The client socket is owned by the member's Unix
-/// user, not by the namespace. A member that sees this header must therefore not authenticate the
-/// request by the socket's owner.
+/// A member's API can authenticate a local client by the Unix user that owns the client socket. For
+/// these requests, that user is the member's own, so the namespace would gain the member's rights.
+/// The header disables this form of authentication.
 pub const SANDBOX_HEADER: &str = "anneal-sandbox";
 
 /// Maximum size of a file that [`Sandbox::read_file`] loads for an isolated namespace. Such files
@@ -149,9 +149,11 @@ impl Sandbox {
         self.settings().is_some_and(|it| it.deny_host_access)
     }
 
-    /// Returns whether provider calls see the member's environment variables and cloud credentials.
-    /// This requires host access. A namespace that has both a policy and secrets uses its secrets
-    /// instead of the member's environment.
+    /// Returns whether provider calls see the environment variables and cloud credentials of this
+    /// cluster member.
+    ///
+    /// Returns `false` if the namespace is denied access to the host. Also returns `false` if the
+    /// namespace has both a policy and secrets, because its calls use those secrets instead.
     pub fn inherits_environment(&self) -> bool {
         self.allows_host_access() && (!self.has_policy() || self.secrets().is_empty())
     }
@@ -216,9 +218,10 @@ impl Sandbox {
 
     /// Runs `work` on this thread with the file permissions of the namespace's user, if any.
     ///
-    /// `work` must not start threads, tasks or programs, which would inherit the credentials. The
-    /// thread can still reach the member's open files through `/proc/self`, so open paths that a
-    /// stack controls with [`open_file`](Self::open_file).
+    /// `work` must not start threads, tasks or programs, which would inherit the credentials.
+    ///
+    /// Switching users does not block `/proc/self`, which exposes all open files of this process.
+    /// Always use [`open_file`](Self::open_file) for a path that comes from a stack.
     pub fn as_user<T>(&self, work: impl FnOnce() -> T) -> Result<T, Failure> {
         match self.user()? {
             Some(user) => user.run(work).map_err(|error| self.cannot_switch(&error)),
@@ -258,16 +261,18 @@ impl Sandbox {
         }
     }
 
-    /// Adds [`SANDBOX_HEADER`] to an outgoing HTTP request if the namespace has a policy. The
-    /// header keeps a member that receives the request from authenticating it as the member's own
-    /// Unix user. Call this method after all other headers are set.
+    /// Adds [`SANDBOX_HEADER`] to an outgoing HTTP request if the namespace has a policy. Call this
+    /// method after all other headers are set.
+    ///
+    /// Without the header, a request to Anneal's own API could be authenticated as the Unix user
+    /// that runs Anneal.
     pub fn mark_request(&self, headers: &mut HeaderMap) {
         if !self.has_policy() {
             return;
         }
-        // Remove the headers that could be used to evade the sandbox header. `Connection` can make
-        // the HTTP client drop that header. A false `Transfer-Encoding` or `Content-Length` can
-        // smuggle a second request, without the header, in the body.
+        // Remove headers that could get a request to the server without `SANDBOX_HEADER`.
+        // `Connection` can make the HTTP client drop that header. A false `Transfer-Encoding` or
+        // `Content-Length` can make the server read the body as a second, unmarked request.
         headers.remove(CONNECTION);
         headers.remove(TRANSFER_ENCODING);
         if headers

@@ -78,8 +78,9 @@ impl SandboxedProvider {
     }
 }
 
-// The lint forces this wrapper to forward every method. A missing method would silently use the
-// trait's default instead of the wrapped provider's implementation.
+// This wrapper must forward every `Provider` method, which `missing_trait_methods` enforces. An
+// omitted method would silently use the trait's default instead of the wrapped provider's
+// implementation.
 #[deny(clippy::missing_trait_methods)]
 #[async_trait]
 impl Provider for SandboxedProvider {

@@ -58,19 +58,20 @@ pub struct TypeSchema {
     /// Deleting the old object last would also destroy the new object, so the old object is deleted
     /// first unless the template overrides that.
     pub may_share_name: bool,
-    /// Whether a replacement is by default created before the old object is deleted
-    /// (`create_first`), even if the old object was explicitly marked for replacement.
+    /// Whether the type defaults to `create_first`: a replacement is created before the old object
+    /// is deleted. This also applies to an object that was explicitly marked for replacement, which
+    /// would otherwise be deleted first.
     ///
     /// Set this flag if an object cannot be deleted while dependents use it, and if the old and the
     /// new object can always coexist.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub creates_first: bool,
-    /// The properties that attach something that only one object can use at a time, as `(list
-    /// property, key in a list item)` pairs.
+    /// The properties that reference an exclusive resource, as `(list property, key in a list
+    /// item)` pairs.
     ///
-    /// For example, a server lists (`networks`, `port`), because two servers cannot share a port.
-    /// If any list item sets such a key, the old object is deleted before its replacement is
-    /// created.
+    /// For example, a server type declares (`networks`, `port`), because two servers cannot share a
+    /// port. If any item of `networks` sets `port`, the old server is deleted before its
+    /// replacement is created.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<(String, String)>,
     /// Whether an object keeps its dependencies in use for as long as it exists.
@@ -92,28 +93,30 @@ pub struct TypeSchema {
     /// Whether resources of this type exist only in Anneal's state, like `OS::Heat::Value` and wait
     /// conditions.
     ///
-    /// A built-in type (a type without a [`source`](Self::source)) that does not set this flag acts
-    /// with the privileges of the user that runs the engine.
+    /// This flag matters for access control. Without the flag, a built-in type (one without a
+    /// [`source`](Self::source)) is assumed to act with the privileges of the user that runs the
+    /// engine.
     #[serde(skip)]
     pub has_no_outside: bool,
-    /// Whether external systems can send signals to resources of this type. The sender
-    /// authenticates with a token that the resource exposes among its values; see
-    /// [`signal_token`](crate::signal_token()).
+    /// Whether external systems can send signals to resources of this type, for example to report
+    /// that a server is ready. The sender authenticates with a token that the resource publishes;
+    /// see [`signal_token`](crate::signal_token()).
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub takes_signals: bool,
     /// Whether resources of this type are replaced on every user-submitted stack update.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub renewed: bool,
-    /// Whether an import can restore a resource from the data that another system exported. Set for
-    /// types that have no external object to read, such as `OS::Heat::RandomString`.
+    /// Whether a resource can be imported from data that another system exported. Set for types
+    /// such as `OS::Heat::RandomString`, which have no external object that an import could read.
     #[serde(skip)]
     pub known_elsewhere: bool,
-    /// Whether `external_id`, which points a resource at an existing object, may have any value for
-    /// this type. Without this flag, `external_id` is rejected if the provider cannot read objects
-    /// by id.
+    /// A template can set `external_id` to refer to an existing object. Normally, that requires a
+    /// provider that can read objects by id. If this flag is set, the type accepts any
+    /// `external_id`.
     #[serde(skip)]
     pub stands_for_any: bool,
-    /// The name of a boolean property that marks an individual resource's calls as safe to cancel.
+    /// The name of a boolean property. If a resource sets that property to `true`, provider calls
+    /// for the resource can safely be cancelled.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub cancels_safely_by: Option<&'static str>,
     /// Rate and concurrency limits for this type, across all engines of a cluster.
@@ -168,7 +171,8 @@ pub enum Scope {
     ClusterWide,
     /// Each instance is bound to the host on which it was created.
     HostBound,
-    /// An instance is host-bound unless `property` equals `value`.
+    /// Only engines on the host that created an instance can manage that instance, unless
+    /// `property` equals `value`.
     HostBoundUnless {
         /// The name of the property that decides whether an instance is host-bound or cluster-wide.
         property: String,
@@ -252,11 +256,13 @@ pub struct Capabilities {
     /// when the result of a create is lost. If not, an operator must state whether the object
     /// exists. Probes of objects with a known id do not need this capability.
     pub finds: When,
-    /// Whether physical ids are names. If so, a create fails with a conflict when the name is in
-    /// use, and a delete only removes the instance's own object.
+    /// Whether the physical id is a name, such as a file path, that different objects can have over
+    /// time. If so, a create reports a conflict when the name is in use. A delete removes the
+    /// object only if it belongs to the instance.
     pub named: bool,
-    /// Whether the type has no external object, so that its physical id is computed from the
-    /// instance id. If the outcome of a create is unknown, such an instance is treated as absent.
+    /// Whether resources of this type exist only in Anneal's state. No external system assigns a
+    /// physical id, so the id is derived from the instance id. An interrupted create is treated as
+    /// not having happened.
     pub derived_id: bool,
     /// Whether a running action stops promptly when cancelled.
     pub cancellable: bool,
@@ -336,8 +342,8 @@ impl TypeSchema {
         }
     }
 
-    /// Returns `true` if deleting an object of this type needs consent by default. A type without
-    /// external objects is never stateful.
+    /// Returns `true` if, by default, the user must approve the deletion of an object of this type.
+    /// Always `false` for a type that exists only in Anneal's state.
     pub fn is_stateful(&self) -> bool {
         self.stateful && !self.capabilities.derived_id
     }
@@ -387,9 +393,11 @@ impl TypeSchema {
         self.may_share_name || self.holds.iter().any(holds)
     }
 
-    /// Returns `true` if objects of this type must always be recreated when one of their
-    /// dependencies is replaced delete-first. This is the case if `goes_before_used` is set and no
-    /// property can be updated in place.
+    /// Returns `true` if an object of this type must be recreated whenever one of its dependencies
+    /// is deleted ahead of its replacement.
+    ///
+    /// This applies to types that keep their dependencies in use (`goes_before_used`) and have no
+    /// property that can be updated in place.
     pub fn is_recreated_with_dependencies(&self) -> bool {
         let mut properties = self.properties.iter();
         self.goes_before_used && properties.all(|it| it.update == OnChange::Replace)

@@ -35,7 +35,8 @@ pub struct ShellExit {
 }
 
 impl ShellCommand {
-    /// Runs the command while holding the host-wide lock of the instance.
+    /// Runs the command under a lock, so that only one command runs for this resource instance on
+    /// this host at a time.
     pub async fn run(self, companion: &Companion, ctx: &CallContext) -> Result<ShellExit, Failure> {
         // Redirect stdout to stderr, because the guard process returns the tail of stderr only.
         let mut program = vec!["sh".to_owned(), "-c".to_owned()];

@@ -1,8 +1,9 @@
-//! Signal tokens, in the format `signal_INSTANCE_SECRET`.
+//! Bearer tokens that authorize sending signals to a resource, in the format
+//! `signal_INSTANCE_SECRET`.
 //!
-//! A token is generated when the resource is created. The token only authorizes signalling that
-//! instance and reading its pending deployments. A token is valid if its digest matches a value
-//! that the instance exposes.
+//! A token is generated when the resource instance is created. The bearer can only signal that
+//! instance and read its pending deployments. To validate a token, its digest is compared with the
+//! values that the instance exposes.
 
 use rand::RngExt;
 

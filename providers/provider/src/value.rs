@@ -61,11 +61,12 @@ pub fn as_boolean(value: &Value) -> Option<bool> {
 /// The largest valid mode: all permission bits, plus the sticky, setgid and setuid bits.
 const MODE_MAX: u32 = 0o7777;
 
-/// Parses an octal file mode. `0644`, `"644"` and `0o644` are equivalent.
+/// Parses an octal file mode. `0644`, `"644"` and `0o644` are equivalent. The digits of a JSON
+/// number are also read as octal.
 ///
-/// The digits of a number are also read as octal. A number is rejected if the group or other users
-/// would get a permission that the owner lacks, because that suggests that a YAML parser already
-/// converted the octal literal to decimal (`0644` to 420).
+/// A YAML parser may already have converted `0644` to decimal 420, which would be misread. To catch
+/// this, a number is rejected if the group or other users would get a permission that the owner
+/// lacks.
 pub fn as_mode(value: &Value) -> Option<u32> {
     let text = as_text(value)?;
     let digits = text.strip_prefix("0o").unwrap_or(&text);

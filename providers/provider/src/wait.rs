@@ -10,8 +10,10 @@ use crate::failure::{Failure, FailureClass};
 /// be renewed and timers stop while the machine is suspended.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Sleeps for `seconds`, or indefinitely if negative. If interrupted, the failure states that the
-/// call had no side effects, so use this function only before causing any.
+/// Sleeps for `seconds`, or indefinitely if `seconds` is negative.
+///
+/// Use this function only before the provider call has changed anything. An interrupted sleep
+/// returns a failure that tells the engine that the call had no side effects.
 pub(crate) async fn wait_seconds(ctx: &CallContext, seconds: f64) -> Result<(), Failure> {
     if seconds == 0.0 {
         return Ok(());

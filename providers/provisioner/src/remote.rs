@@ -17,7 +17,8 @@ use self::file::FileCopy;
 use crate::stored::Provisioner;
 use crate::transcript::Transcript;
 
-/// Interval between lease checks. A connection must not outlive the lease by more than a second.
+/// How often an SSH provisioner checks that the engine still holds its lease. The connection must
+/// close within a second after the lease expires.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Runs a `remote-exec` or `file` provisioner. An interruption closes the connection.

@@ -53,8 +53,8 @@ impl BuiltInProvisioners {
 
 #[async_trait]
 impl Provisioners for BuiltInProvisioners {
-    /// Also returns `true` if the provisioners are malformed, so that [`Self::run`] is called and
-    /// reports the error.
+    /// Returns `true` if any provisioner runs at `when`. Malformed provisioners also yield `true`,
+    /// so that the caller proceeds to [`Self::run`], which reports the error.
     fn any(&self, provisioners: &Value, when: ProvisionWhen) -> bool {
         !decode(provisioners, when).is_ok_and(|selected| selected.is_empty())
     }

@@ -1,6 +1,7 @@
 //! The resource types that need no plugin: `terraform_data` and `terraform_condition`.
 //!
-//! Neither type has an external object, so a lost call can always be repeated or reconstructed.
+//! These types exist only in the stored state. If a call's result is lost, the call can safely be
+//! repeated or its result recomputed.
 
 mod condition;
 mod data;
@@ -161,8 +162,9 @@ impl Provider for BuiltinProvider {
         let Some(aim) = request.aim else {
             return self.read(ctx, request).await;
         };
-        // If the result of a create was lost, run the create again now. Reporting the object as
-        // absent would be slower, because absence takes several probes to confirm.
+        // Built-in types have no side effects, so recover an interrupted create by running it
+        // again. Reporting the object as absent would be slower, because the engine probes several
+        // times to confirm absence.
         if let (ActionKind::Create, Some(properties)) = (aim.action, aim.properties) {
             let type_name = request.type_name;
             let create = ApplyRequest::Create {
@@ -176,7 +178,8 @@ impl Provider for BuiltinProvider {
         if aim.action == ActionKind::Create {
             return Ok(Observed::absent());
         }
-        // Report a lost update or delete as not applied, so that the engine repeats the call.
+        // The result of an update or delete was lost. Report that the call had no effect, so that
+        // the engine repeats the call.
         let mut observed = self.read(ctx, request).await?;
         if let Observed::Present(found) = &mut observed {
             found.as_aimed &= aim.action == ActionKind::Delete;

@@ -520,9 +520,9 @@ fn call_error(status: Status) -> CallError {
         };
     }
     CallError::Gone {
-        // The supervisor's `gone_marker` states whether the request reached the provider. Without a
-        // marker, the connection itself broke, so assume that the provider may have received the
-        // request.
+        // When a provider is unavailable, its supervisor reports in `gone_marker` whether the
+        // request reached the provider. A missing marker means that the connection to the
+        // supervisor broke. In that case, the request may have arrived.
         begun: gone_marker.is_none_or(|gone_marker| gone_marker == "begun"),
         message: match gone_marker {
             Some(_) => status.message().to_owned(),

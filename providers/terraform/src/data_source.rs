@@ -68,9 +68,10 @@ impl DataSource<'_> {
         Ok(Observed::present(object, Vec::new()))
     }
 
-    /// Probes a data source after a lost call, by reporting its stored attributes without running
-    /// the query. A lost update is reported as not applied, so that the engine repeats the update
-    /// and thereby the query.
+    /// Reports the state of a data source after the result of a call was lost.
+    ///
+    /// Returns the stored attributes and does not run the query. An interrupted update is reported
+    /// as not applied. The engine then repeats the update, which runs the query.
     pub(crate) fn probe(&self, request: ReadRequest<'_>) -> Observed {
         let attributes = request.prior.attributes.cloned().unwrap_or_default();
         Observed::Present(Box::new(Found {

@@ -47,9 +47,11 @@ impl PluginSandbox {
     }
 }
 
-/// Returns the key of a provider build in the [`SchemaCache`](crate::SchemaCache). Each sandboxed
-/// namespace gets its own key, because a namespace can tamper with its plugin processes and could
-/// otherwise poison the schemas that other namespaces use.
+/// Returns the key of a provider build in the [`SchemaCache`](crate::SchemaCache).
+///
+/// A sandboxed namespace can tamper with its own plugin processes and make them report false
+/// schemas. Each such namespace gets a separate key, so that those schemas never reach other
+/// namespaces.
 pub fn schema_key(sandbox: &Sandbox, sha256: &str) -> String {
     match sandbox.namespace() {
         Some(namespace) => digest([sha256.as_bytes(), namespace.as_bytes()]),
@@ -57,9 +59,10 @@ pub fn schema_key(sandbox: &Sandbox, sha256: &str) -> String {
     }
 }
 
-/// Returns this host's salt for the digests that name plugin supervisors. Such a digest covers
-/// credentials and is visible in the process list. Without a salt, other users could use the digest
-/// to check guessed credentials.
+/// Returns this host's salt for the names of plugin supervisors.
+///
+/// A supervisor's name is a hash of data that includes credentials, and is visible in the process
+/// list. Without a salt, other users could test guessed credentials against the hash.
 pub(crate) fn salt(host_dir: &Path) -> io::Result<Vec<u8>> {
     let directory = host_dir.join("terraform");
     let path = directory.join("salt");

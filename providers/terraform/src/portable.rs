@@ -73,11 +73,12 @@ impl PortableState {
         }))
     }
 
-    /// Returns a key that tells apart objects with the same type and id, or an empty string if the
-    /// id alone is unique.
+    /// Returns a key that distinguishes objects with the same type and id, or an empty string if
+    /// the id alone is unique.
     ///
-    /// Ids are not always unique: for example, every generated password has the id `none`, and
-    /// permissions use user-chosen names as ids.
+    /// Terraform ids are not always unique. For example, every generated password has the id
+    /// `none`. Other types use a user-chosen name as the id, such as the statement id of a
+    /// permission.
     pub(crate) fn distinguishing_key(&self) -> String {
         let values: Map<String, Json> = serde_json::from_str(&self.attributes).unwrap_or_default();
         let text = |name: &str| values.get(name).and_then(Json::as_str);
@@ -128,8 +129,8 @@ mod tests {
         assert_ne!(password("a"), password("b"));
         let permission = |of| identity(json!({"id": "s3", "statement_id": "s3", "function": of}));
         assert_ne!(permission("one"), permission("two"));
-        // If an object has a unique id or ARN, its distinguishing key must not depend on its other
-        // attributes.
+        // An object with a unique id or ARN must keep the same key when its other attributes
+        // change.
         let server = |status| identity(json!({"id": "i-0123", "status": status}));
         assert_eq!(server("up"), server("down"));
         let bucket = |tag| identity(json!({"id": "b", "bucket": "b", "arn": "arn:b", "tag": tag}));

@@ -52,7 +52,8 @@ fn describe_type(name: &str, schema: &Schema) -> TypeSchema {
     TypeSchema {
         source: defaults.source,
         may_share_name: defaults.may_share_name && !is_data_source,
-        // Data sources have no side effects, so an interrupted read is simply repeated.
+        // A data source does not need the default capabilities for recovering interrupted calls.
+        // Its query has no side effects and is simply repeated.
         capabilities: match is_data_source {
             true => known.capabilities.clone(),
             false => defaults.capabilities,
@@ -74,9 +75,10 @@ enum CallTarget<'a> {
 }
 
 impl CallTarget<'_> {
-    /// Records whether the call is for a Terraform configuration (`is_hcl`). For a resource, also
-    /// loads the `provider_meta` block from the reserved `$terraform` property. `properties` are
-    /// the desired or the last applied properties.
+    /// Fills in the fields that are specific to Terraform configurations (HCL).
+    ///
+    /// Sets `is_hcl` and, for a resource, loads `provider_meta` from the reserved `$terraform`
+    /// property. `properties` may be the desired or the last applied properties.
     fn with_metadata(
         mut self,
         config: &Json,
@@ -134,15 +136,17 @@ impl PluginProvider {
         stored: Option<&StoredObject>,
     ) -> Result<CallTarget<'a>, Failure> {
         let wanted = Realm::from_config(config);
-        // For a Terraform configuration, ignore the realm (region, project or account) stored with
-        // the object. The plan was computed with the current provider configuration, so it does not
-        // include the replacement that a changed realm would cause.
+        // Normally, an object is replaced if the provider's realm (region, project or account)
+        // differs from the realm stored with the object. A plan for a Terraform configuration never
+        // includes such a replacement, because it uses only the current provider configuration.
+        // Ignore the stored realm in that case.
         let stored = stored.filter(|_| !is_hcl(config, None));
         let realm = stored.and_then(|stored| Realm::parse(&stored.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
-        // The realms (region, project or account) differ only in keys that one side leaves unset,
-        // so the object may not have moved. For example, the configuration may now name the region
-        // that was already in use. Check by reading the object through the new configuration.
+        // The stored and the configured realm may differ only because one of them omits a key. For
+        // example, the configuration may now name the region that was previously the default. Both
+        // could then mean the same location. Check by reading the object with the new
+        // configuration.
         if realm != wanted
             && !realm.contradicts(&wanted)
             && let Some(stored) = stored.filter(|stored| !stored.state.is_empty())
@@ -218,7 +222,8 @@ impl PluginProvider {
         })
     }
 
-    /// Reads an object. `lost_update` is the response to an update that outlived its engine.
+    /// Reads an object's current state. If an engine died during an update and the plugin finished
+    /// the call anyway, `lost_update` holds the plugin's response.
     async fn refresh(
         &self,
         ctx: &CallContext,
@@ -239,8 +244,9 @@ impl PluginProvider {
             let object = match request.prior.physical_id {
                 Some(id) => match own_id(id) {
                     Some(own) => resource.find_reported(own).await?,
-                    // The id is an `external_id`, which refers to an object that Anneal does not
-                    // manage. The import only reads that object.
+                    // The id comes from the template's `external_id` and refers to an object that
+                    // Anneal does not manage. Use the provider's import call to read the object,
+                    // without taking ownership.
                     None => Some(resource.import(id).await?),
                 },
                 None => None,
@@ -317,8 +323,8 @@ impl Provider for PluginProvider {
 
     async fn plan(&self, request: PlanRequest<'_>) -> Result<Plan, Failure> {
         let place = CallEnvironment::for_preview();
-        // Ignore the prior state of a data source. Data sources have no private data, so
-        // `require_stored` would fail.
+        // `require_stored` decodes an object's stored state from its private data. A data source
+        // has no private data, so decoding would fail. Plan data sources without a prior state.
         let prior = request
             .prior
             .filter(|_| !split_type_name(request.type_name).1);
@@ -431,9 +437,9 @@ impl Provider for PluginProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // This method finds objects by their ownership tag, but objects that plugins create have no
-        // such tag. To find the object of a lost create, `look` asks the plugin supervisor for the
-        // stored response instead.
+        // Searching by ownership tag is unsupported, because plugins do not tag their objects. An
+        // interrupted create is recovered by `look` instead, from the response that the plugin
+        // supervisor stored.
         Ok(None)
     }
 
@@ -460,9 +466,9 @@ impl Provider for PluginProvider {
             CallTarget::Resource(resource) => resource,
             CallTarget::DataSource(_) => return Ok(Observed::absent()),
         };
-        // Look for the object in the realm (region, project or account) that the lost create
-        // targeted. The current configuration may target another realm, because the setting may
-        // come from a secret that has changed since.
+        // Search in the realm (region, project or account) to which the interrupted create was
+        // sent. The provider configuration may select a different realm by now, for example if the
+        // region comes from a secret that has changed.
         if let Some(realm) = resource.lost_realm(&ctx.idempotency_key).await? {
             let begun = StoredObject {
                 realm,

@@ -1,12 +1,12 @@
 //! Decides when provisioners run and how their failures are handled. [`Provisioners`] runs them.
 //!
 //! If a creation-time provisioner fails or is interrupted, the object must stay tainted until the
-//! user applies a plan that replaces the object. This module cannot report a failed create, because
-//! the engine would then replace the object automatically.
+//! user applies a plan that replaces the object. Reporting the create as failed would not achieve
+//! this, because the engine would replace the object automatically.
 //!
-//! The create reports an unknown outcome instead, so the engine probes the object. The probe adds a
-//! `ReplaceGuard` to the object's stored state, and that marker makes every update fail until the
-//! object is replaced.
+//! The create therefore reports an unknown outcome. The engine reacts with a probe, which reads the
+//! object's actual state. The probe stores a `ReplaceGuard` with the object. That marker makes
+//! every update fail until the object is replaced.
 
 mod journal;
 
@@ -25,9 +25,9 @@ use crate::stored::{ReplaceGuard, StoredObject};
 use journal::Progress;
 pub(crate) use journal::remove_unneeded;
 
-/// The wildcard value of [`ReplaceGuard::request`]. A guard normally blocks an object's automatic
-/// replacement only until the configuration or the provider changes. A guard with this value stays
-/// in force after such changes.
+/// A value of [`ReplaceGuard::request`] that blocks an object's automatic replacement
+/// unconditionally. With any other value, the block ends when the configuration or the provider
+/// changes.
 const EVERY_REQUEST: &str = "*";
 
 /// The point in an object's lifecycle at which a provisioner runs.
@@ -97,8 +97,9 @@ impl<'a> Provisioning<'a> {
         }))
     }
 
-    /// Returns the provisioners to run before a delete. Returns `None` if the object is tainted, or
-    /// if its `resource` block no longer declares a destroy-time provisioner.
+    /// Returns the provisioners with `when = destroy`, which run before the object is deleted.
+    /// Returns `None` if the object is tainted, or if the user has since removed all such
+    /// provisioners from the `resource` block.
     pub(crate) fn for_delete(
         runner: Option<&'a Arc<dyn Provisioners>>,
         ctx: &CallContext,
@@ -163,12 +164,12 @@ impl<'a> Provisioning<'a> {
     }
 }
 
-/// The status of the creation-time provisioners of a create whose result was lost.
+/// How far an object's provisioners got during a create whose result never reached the cluster.
 pub(crate) enum LostProvisioning {
     /// The resource has no creation-time provisioners, or all of them succeeded.
     Complete,
-    /// No creation-time provisioner was started. Also used if Anneal no longer knows whether the
-    /// resource has provisioners.
+    /// No creation-time provisioner was started. This includes the case in which it is no longer
+    /// known whether the resource had any provisioners.
     NotStarted,
     /// The provisioners failed or may have been interrupted, for the given reason.
     Failed(String),
@@ -209,8 +210,9 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
         return Ok(());
     };
     let stored = StoredObject::from_private(&found.made.private)?;
-    // Skip an object that is already tainted: its create failed before any provisioner ran. The
-    // engine may retry such a create, so the object must not get a `ReplaceGuard`.
+    // If the object is already tainted, the create itself failed and no provisioner ran. The engine
+    // is allowed to retry in that case, so do not add a `ReplaceGuard`, which would block the
+    // retry.
     if let Some(mut stored) = stored.filter(|it| !it.is_tainted) {
         let request = EVERY_REQUEST.to_owned();
         (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));

@@ -39,7 +39,8 @@ impl Realm {
         Self(entries.collect())
     }
 
-    /// Parses a stored realm. Returns `None` if the string is empty or has an unknown format.
+    /// Parses a realm (region, project or account) from the JSON that `to_stored` produces. Returns
+    /// `None` if the string is empty or is not a JSON object.
     pub(crate) fn parse(stored: &str) -> Option<Self> {
         let config: Json = serde_json::from_str(stored).ok()?;
         config.is_object().then(|| Self::from_config(&config))
@@ -49,8 +50,10 @@ impl Realm {
         Json::Object(self.0.clone()).to_string()
     }
 
-    /// Returns `true` if both realms set the same key to different values. A key set on only one
-    /// side is not a conflict, because the other side may get the same value from the environment.
+    /// Returns `true` if both realms set the same key, such as `region`, to different values.
+    ///
+    /// A key that only one realm sets is not a conflict. The provider may have taken the same value
+    /// from an environment variable.
     pub(crate) fn contradicts(&self, other: &Self) -> bool {
         let mut entries = self.0.iter();
         entries.any(|(key, value)| other.0.get(key).is_some_and(|other| other != value))

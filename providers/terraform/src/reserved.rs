@@ -1,5 +1,6 @@
-//! Reserved names through which Terraform configurations pass information that is not part of a
-//! provider's schema. None of these entries reaches a plugin as an argument.
+//! Reserved keys such as `$terraform` and `$program`. Anneal adds these keys to properties and
+//! provider configurations to carry its own data. They are not part of any provider schema, and are
+//! never passed to a plugin as arguments.
 
 use std::path::Path;
 
@@ -11,7 +12,8 @@ use crate::value::{Type, TypeExt as _, Value};
 /// The reserved property `$terraform`. Holds the data of a Terraform resource that is not in the
 /// provider's schema, under the keys `provider_meta`, `provisioners` and `types`.
 pub const METADATA: &str = anneal_provider::TERRAFORM_PROPERTY;
-/// The attribute that reports the actual type of each dynamically typed attribute.
+/// The name of a reserved attribute that Anneal adds to an object. For each attribute whose schema
+/// allows any type, this attribute records the type of the actual value.
 pub const TYPES: &str = "$types";
 
 /// The reserved key in a provider configuration whose value identifies the plugin to run.
@@ -27,8 +29,8 @@ pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
 /// The value is a name for the configuration that stays the same across renewals.
 const LATE: &str = "$late";
 
-/// Returns a stable name for a provider configuration whose credentials are renewed regularly. The
-/// name stays the same across renewals. Returns `None` for other configurations.
+/// Some provider configurations change regularly because their credentials are renewed. Returns the
+/// name that identifies such a configuration across renewals, or `None` for other configurations.
 pub(crate) fn renewed_name(config: &Json) -> Option<&str> {
     config[LATE].as_str()
 }
@@ -51,8 +53,9 @@ pub(crate) fn directory(config: &Json) -> Option<&Path> {
 /// Returns `true` if the resource was declared in a Terraform configuration (HCL), and `false` if
 /// it was declared in a template.
 ///
-/// Terraform configurations are recognized by a reserved key in `properties` or in the provider
-/// configuration `config`. Both are checked because some probes have no properties.
+/// An HCL resource has the `METADATA` key in `properties`, or the `DIRECTORY` key in its provider
+/// configuration `config`. Checking `properties` alone is not enough, because some probe requests
+/// omit them.
 pub(crate) fn is_hcl(config: &Json, properties: Option<&Values>) -> bool {
     config.get(DIRECTORY).is_some() || properties.is_some_and(|it| it.contains_key(METADATA))
 }
@@ -67,8 +70,9 @@ pub(crate) fn provider_arguments(config: &Json) -> Values {
     arguments
 }
 
-/// Returns the actual type in `state` of each attribute that the schema declares as wholly or
-/// partly dynamic (any type). Returns `None` if the schema has no such attribute.
+/// A schema can declare an attribute, or a part of it, as dynamic (any type). Returns the types
+/// that those attributes actually have in `state`, by attribute name. Returns `None` if the schema
+/// has no dynamic attribute.
 pub(crate) fn dynamic_types(declared: &Type, state: &Value) -> Option<Values> {
     let attributes = declared.attributes().filter(|_| declared.has_dynamic())?;
     let dynamic = attributes.iter().filter(|(_, of)| of.has_dynamic());
@@ -87,8 +91,10 @@ pub(crate) fn report_types(attributes: &mut Values, declared: &Type, state: &Val
     }
 }
 
-/// Sets the property `name` to `value`. If the properties come from a Terraform configuration, also
-/// records the value's type `of` in `$terraform.types`.
+/// Sets the property `name` to `value`.
+///
+/// `of` is the value's Terraform type. For a resource declared in HCL, that type is stored in the
+/// reserved property `$terraform.types`.
 pub(crate) fn set_property(properties: &mut Values, name: &str, value: Json, of: Option<&Json>) {
     properties.insert(name.to_owned(), value);
     if let Some((Json::Object(metadata), of)) = properties.get_mut(METADATA).zip(of) {

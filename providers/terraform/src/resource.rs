@@ -38,8 +38,10 @@ mod report;
 mod result;
 mod retry;
 
-/// The capabilities advertised to providers. Write-only attributes are supported and never stored.
-/// Deferral is not supported, so a provider must return an error instead.
+/// The optional protocol features that Anneal advertises to providers.
+///
+/// Write-only attributes are supported and never stored. A provider may not postpone (defer) a
+/// change, and must return an error instead.
 pub(crate) const CLIENT_CAPABILITIES: ClientCapabilities = ClientCapabilities {
     deferral_allowed: false,
     write_only_attributes_allowed: true,
@@ -61,8 +63,8 @@ pub(crate) struct Resource<'a> {
     pub(crate) ctx: Option<&'a CallContext>,
     /// The region, project or account that the provider targets during this call.
     pub(crate) realm: Realm,
-    /// Whether the provider configuration now targets a different region, project or account than
-    /// `realm`, where the object is.
+    /// Whether the provider configuration now targets a different region, project or account. The
+    /// object itself is still in the original location, which `realm` holds.
     pub(crate) is_moved: bool,
     /// Whether the resource belongs to a Terraform configuration.
     pub(crate) is_hcl: bool,
@@ -214,7 +216,8 @@ impl Resource<'_> {
             private: known.private.clone(),
             client_capabilities: Some(CLIENT_CAPABILITIES),
             provider_meta: self.provider_meta.clone(),
-            // Omit the stored resource identity after a failed update, which may have changed it.
+            // A failed update may have changed the object's resource identity (its identifying
+            // attributes). The stored identity may then be outdated, so do not send it.
             current_identity: known
                 .identity
                 .clone()
@@ -344,8 +347,8 @@ impl Resource<'_> {
         }
     }
 
-    /// Returns the planned attributes that are already known and not secret, for previewing
-    /// dependents.
+    /// Returns the planned attributes that are already known and not secret. A preview uses these
+    /// values for the resources that reference this resource.
     pub(crate) fn known_attributes(&self, planned: &ResourcePlan) -> Values {
         let Some(attributes) = planned.state.as_entries() else {
             return Values::new();
@@ -376,9 +379,9 @@ impl Resource<'_> {
     ) -> Result<Applied, Failure> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
-        // Check whether a tainted object may be replaced before refreshing it. Its state is
-        // inconsistent, so the refresh could wrongly report the object as gone, which would leak
-        // it.
+        // A tainted object has an inconsistent stored state. A refresh could therefore report the
+        // object as gone although it exists, and the object would leak. So check first whether
+        // replacing the object is allowed.
         if known.is_tainted {
             self.check_replaceable(&known, &config)?;
         }
@@ -408,8 +411,9 @@ impl Resource<'_> {
         }
     }
 
-    /// Loads an object from its stored record. If there is no record, as after a manual `resolve`,
-    /// imports the object by id instead. Returns `None` if no object has that id.
+    /// Loads an object from its stored state, or imports the object by id if no state is stored.
+    /// The latter happens when an operator has supplied only an id, with `anneal resource resolve`.
+    /// Returns `None` if no object has that id.
     pub(crate) async fn load_or_import(
         &self,
         stored: Option<&StoredObject>,
@@ -429,8 +433,9 @@ impl Resource<'_> {
         key: &str,
         object: &ExistingObject,
     ) -> Result<Applied, Failure> {
-        // Refresh first if the last update failed, or if the object's AWS account must be verified.
-        // Ignore a failed refresh, because an object that cannot be read may still be deletable.
+        // Read the object before deleting it in two cases: a failed update has left its state
+        // uncertain, or its AWS account must be verified. Ignore a read error, because the delete
+        // may still succeed.
         let refreshed = match object.unconfirmed.is_some() || object.account().is_some() {
             true => self.refresh(object).await.ok().flatten(),
             false => None,
@@ -471,23 +476,25 @@ impl Resource<'_> {
         let response = self.apply(key, &planned).await?;
         self.check_refused(object, &response).await?;
         self.check_deleted(&response)?;
-        // Let the plugin supervisor discard its copy of the response now. If the engine's report of
-        // this delete is lost, repeating the delete is safe.
+        // The plugin supervisor normally keeps a response until the result has been persisted. A
+        // delete can safely be repeated if its result is lost, so let the supervisor discard this
+        // response now.
         self.session.acknowledge(key).await;
         Ok(Applied::Deleted)
     }
 
-    /// Returns a definite failure if the provider rejected a deletion and the object still exists.
+    /// Checks the provider's response to a delete. If the response is an error and the object still
+    /// exists, reports a definite failure instead of an unknown outcome.
     ///
-    /// A definite failure counts towards the retry limit and increases the backoff. An unknown
-    /// outcome would not, because it triggers a probe, which resets the retry state.
+    /// The distinction matters for retries. A definite failure counts towards the retry limit and
+    /// increases the backoff. An unknown outcome triggers a probe, which resets both.
     ///
-    /// For a resource of a template, the failure is definite only if the object is unchanged. A
-    /// changed object may be partly deleted, and a probe must record that state.
+    /// For a resource declared in a template, the object must also be unchanged. A changed object
+    /// may be partly deleted, and a probe must record that state.
     ///
-    /// For a resource of a Terraform configuration, the failure is definite even if the object
-    /// cannot be read. This is safe because the delete is no longer running. If the object is in
-    /// fact gone, the next retry or plan detects that.
+    /// For a resource declared in HCL, the failure is definite even if the object cannot be read.
+    /// This is safe because the delete is no longer running. If the object is in fact gone, the
+    /// next retry or plan detects that.
     async fn check_refused(
         &self,
         object: &ExistingObject,
@@ -521,9 +528,10 @@ impl Resource<'_> {
             provider_meta: self.provider_meta.clone(),
             planned_identity: planned.identity.clone(),
         };
-        // If the plugin supervisor has a stored response for this idempotency key, it replays that
-        // response instead of calling the provider. Discard the response so that the call runs
-        // again. This is safe because any earlier attempt has already failed or been probed.
+        // A retry reuses the idempotency key, so the plugin supervisor would replay the previous
+        // attempt's response instead of calling the provider. Discard that response first. This is
+        // safe because the previous attempt has either failed or had its outcome checked by a
+        // probe.
         let _ = self.session.client.acknowledge(key).await;
         if self.ctx.is_some_and(|ctx| !ctx.may_act()) {
             let message = "the action was cancelled, timed out or lost its lease before the provider was called";

@@ -32,8 +32,9 @@ use crate::working_directory::WorkingDirectory;
 /// newest version whose calls Anneal fully supports.
 pub const TERRAFORM_VERSION: &str = "1.11.0";
 
-/// Maximum number of idempotency keys that a session remembers as acknowledged, a few MiB in total.
-/// Forgetting a key only causes a repeated acknowledgement.
+/// A session remembers which responses it has acknowledged to the plugin supervisor, by idempotency
+/// key. This limit keeps that set to a few MiB. Forgetting a key only causes a duplicate
+/// acknowledgement.
 const ACKNOWLEDGED_MAX: usize = 50_000;
 
 /// Idle time after which the connection to a plugin is closed. Longer than the interval between
@@ -57,16 +58,18 @@ pub(crate) struct Session {
     acknowledge: Mutex<HashSet<String>>,
     /// Whether the session has been used since the last idle check.
     is_used: AtomicBool,
-    /// The [`reserved::renewed_name`] of the provider configuration. When the credentials are
-    /// renewed, a new session with the same name replaces this session.
+    /// Identifies the provider configuration across credential renewals; see
+    /// [`reserved::renewed_name`]. After a renewal, the new session replaces the cached session
+    /// that has the same name.
     renewed_name: Option<String>,
     sandbox: Option<PluginSandbox>,
 }
 
 impl Session {
-    /// Returns whether this session makes the session `older` obsolete. That is the case if this
-    /// session has renewed credentials for the same provider configuration, or a changed user or
-    /// environment for the same namespace.
+    /// Returns whether this session makes the session `older` obsolete.
+    ///
+    /// This happens in two cases: the credentials of the same provider configuration were renewed,
+    /// or the user or environment of the same namespace has changed.
     fn supersedes(&self, older: &Self) -> bool {
         let sandboxes = self.sandbox.as_ref().zip(older.sandbox.as_ref());
         (self.renewed_name.is_some() && self.renewed_name == older.renewed_name)
@@ -116,8 +119,9 @@ pub(crate) struct CallEnvironment {
     host_dir: Arc<Path>,
     seals: Seals,
     sandbox: Sandbox,
-    /// Whether the call is a preview. Previews do not share sessions with other calls, because a
-    /// preview's session has no keys to decrypt the responses that the supervisor stores.
+    /// Whether the call is a preview. A preview's session has no encryption keys, so it cannot read
+    /// the responses that the plugin supervisor stores. Other calls must therefore not reuse that
+    /// session.
     is_preview: bool,
 }
 
@@ -163,8 +167,8 @@ impl Sessions {
 
     /// Sets the members from which missing plugins are downloaded.
     pub(crate) fn borrow_from(&self, lenders: Arc<dyn PluginPeers>) {
-        // Ignore every call after the first. Members that run in the same process share a plugin
-        // directory, so a single download source serves them all.
+        // If several members run in one process, each calls this method. They share a plugin
+        // directory, so the first member's peers are sufficient and later calls are ignored.
         let _ = self.lenders.set(lenders);
     }
 
@@ -251,8 +255,9 @@ impl Sessions {
                     sandbox,
                 });
                 if renewed_name.is_some() || session.sandbox.is_some() {
-                    // Evict the sessions whose credentials the new session replaces. Running calls
-                    // hold their own references, so they are not interrupted.
+                    // The new plugin session may have newer credentials than some cached sessions.
+                    // Remove those outdated sessions from the cache. Running calls hold their own
+                    // references, so they are not interrupted.
                     let mut all = self.sessions.lock().unwrap_or_else(PoisonError::into_inner);
                     all.retain(|_, it| it.get().is_none_or(|it| !session.supersedes(it)));
                 }

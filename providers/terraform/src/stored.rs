@@ -20,18 +20,22 @@ pub(crate) struct StoredObject {
     /// Whether the object must be replaced because its create failed partway.
     #[prost(bool, tag = "4")]
     pub(crate) is_tainted: bool,
-    /// The idempotency key of the call that produced this state. Loading this record later proves
-    /// that the call's result was persisted. The engine then uses the key to let the plugin
-    /// supervisor discard its copy of the response.
+    /// The idempotency key of the call that produced this state.
+    ///
+    /// The plugin supervisor keeps a copy of each response until the result is known to be
+    /// persisted. An engine that loads this record has that proof, and uses the key to release the
+    /// copy.
     #[prost(string, tag = "5")]
     pub(crate) key: String,
     /// The [`Realm`](crate::realm::Realm) (region, project or account) that the provider targeted
     /// when this record was written. Empty if unknown.
     #[prost(string, tag = "6")]
     pub(crate) realm: String,
-    /// The state that the object has if its last update took effect despite returning an error.
-    /// `state`, which has the same format, assumes that the update did not. Empty if the outcome of
-    /// the last update is known.
+    /// A second candidate for the object's state, in the same format as `state`. Empty if the
+    /// outcome of the last update is known.
+    ///
+    /// An update that returned an error may still have taken effect. This field assumes that it
+    /// did, and `state` assumes that it did not.
     #[prost(string, tag = "7")]
     pub(crate) unconfirmed: String,
     /// Set after a failure, to prevent automatic retries from replacing the object.
@@ -50,8 +54,10 @@ pub(crate) struct StoredObject {
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplaceGuard {
     /// A digest of the provider's executable and the resource's configuration at the time of the
-    /// failure. Replacement is blocked only while this digest is unchanged. After a failed
-    /// provisioner, the value is `*`, which matches any digest.
+    /// failure. Changing either of them allows automatic replacement again.
+    ///
+    /// After a failed provisioner, the value is `*`, which blocks automatic replacement regardless
+    /// of such changes.
     #[prost(string, tag = "1")]
     pub(crate) request: String,
     /// The failure, as it is reported to the operator.

@@ -43,8 +43,8 @@ pub fn configuration(
 
 struct ConfigBuilder<'a> {
     unknown: &'a [PropertyPath],
-    /// The actual types of the top-level arguments that the schema declares as wholly or partly
-    /// dynamic. JSON cannot express these types, so the Terraform configuration records them
+    /// The Terraform types of the top-level arguments for which the schema does not fix a type. The
+    /// JSON values cannot express these types, such as list versus set, so the types are passed
     /// separately.
     types: Option<&'a Json>,
     found: Vec<Diagnostic>,

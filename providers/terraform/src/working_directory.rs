@@ -45,9 +45,9 @@ impl WorkingDirectory {
             return Self::resolve(host_dir, wanted);
         };
         let resolved = sandbox.as_user(|| match Self::existing(wanted.to_owned()) {
-            // Use an empty substitute directory only if `wanted` does not exist. If `wanted` exists
-            // but the user cannot access it, fail instead: in an empty directory, the plugin would
-            // conclude that its files had been deleted.
+            // If `wanted` does not exist, run the plugin in an empty directory instead. Other
+            // errors, such as denied access, must fail the call. The plugin's files may still exist
+            // then, but in an empty directory the plugin would report them as deleted.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Self::resolve(&user.home, wanted)
             }

@@ -62,7 +62,8 @@ impl ApplyContext<'_> {
         };
     }
 
-    /// Resets failures and retries held actions within `budget`. Returns `true` if none remain.
+    /// Clears the failures of a stack's resources, and retries the actions that are on hold. Each
+    /// item uses one unit of `budget`. Returns `true` if all items have been processed.
     pub(crate) fn reset_failures_batch(&mut self, id: StackId, budget: &mut usize) -> bool {
         let before = self.state.stack(id).retrying.len();
         let done = self.reset_failures(id, *budget);
@@ -130,9 +131,9 @@ impl ApplyContext<'_> {
         {
             let edges = self.set_desired(id, &name, None, revision, ConsentScope::Submission);
             if let Some(resource) = self.state.stack(id).names.get(&name).copied() {
-                // Attribute the removal to the user's request to delete or abandon the stack. This
-                // includes resources that had already been removed from the template but still
-                // exist.
+                // Record the user's request to delete or abandon the stack as the cause of this
+                // removal. Do so even if an earlier change had removed the resource from the
+                // template and its deletion is still pending.
                 self.set_cause(resource, Origin::Submission);
                 if abandons {
                     self.enqueue(resource);
@@ -184,9 +185,9 @@ impl ApplyContext<'_> {
                 if !was_converged || completes {
                     self.emit(Some(id), EventKind::Converged, Message::Converged);
                     if !completes {
-                        // Do not mark the `Converged` event as the end of a stack action. The stack
-                        // converged after automatic work, such as a drift repair, which no user
-                        // requested.
+                        // The stack converged after automatic work, such as a drift repair. No
+                        // user-requested operation has ended, so do not attribute the `Converged`
+                        // event to an operation.
                         self.set_event_action(None);
                     }
                 }

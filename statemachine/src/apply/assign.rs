@@ -1,5 +1,6 @@
-//! Validates the assignments that the leader proposes and starts the accepted actions. The fencing
-//! token of each assignment is the index of the log entry.
+//! Applies the leader's decisions about which engine runs which action. Each assignment is
+//! validated before its action starts. The index of the log entry becomes the assignment's fencing
+//! token.
 
 mod begin;
 
@@ -18,15 +19,15 @@ use crate::rules::probe::probe_readiness;
 use crate::view::chunk::{check_chunk_follower, is_retained};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// Tracks the assignments accepted so far into a chunk (a batch that one engine executes in order)
-/// while the current log entry is applied.
+/// The assignments accepted so far for one chunk. A chunk is a batch of actions that a single
+/// engine executes in order. This state exists only while one log entry is applied.
 #[derive(Default)]
 struct ChunkState {
     engine: Option<EngineRef>,
     length: u32,
     creates: BTreeSet<ResourceId>,
-    /// The resources that this chunk updates, in order. An update of one of their dependents may be
-    /// appended to the chunk.
+    /// The resources that this batch updates, in order. A resource that depends on any of them may
+    /// have its own update added to the same batch.
     updates: Vec<ResourceId>,
     deletes: BTreeSet<InstanceId>,
 }
@@ -55,8 +56,8 @@ impl ApplyContext<'_> {
         if chunk.engine.is_some_and(|engine| engine != item.engine) {
             return Err(AssignRejection::NotInChunk(ChunkRejection::AnotherEngine));
         }
-        // The chunk number and the position within the chunk, or `None` for a standalone
-        // assignment.
+        // A chunk is a batch of actions that one engine runs in order. Compute `(chunk number,
+        // index within the chunk)`, or `None` if this assignment is not part of a chunk.
         let chunk_position = item.chunk.map(|number| (number, chunk.length));
         let instance = match item.work {
             AssignWork::Apply {
@@ -193,10 +194,10 @@ impl ApplyContext<'_> {
         if chunk_position.is_some() && !traits.is_chunkable() {
             return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
-        // Normally, a dependent that this chunk deletes earlier does not block the deletion. But
-        // the object of an instance with `deletion_policy: retain` must not be deleted, so let its
-        // dependents block the assignment. Once they are gone, the instance is only removed from
-        // the state.
+        // An instance can be deleted only after its dependents. Normally, dependents that come
+        // earlier in the same batch count as already deleted. Do not allow that with
+        // `deletion_policy: retain`, because such an object must never receive a delete call. Once
+        // its dependents are really gone, the instance is only removed from the state.
         let is_spared =
             self.state.has(Feature::ChunksSpareRetained) && is_retained(self.state, owner);
         let covered = |requirer| !is_spared && chunk.deletes.contains(&requirer);

@@ -167,7 +167,8 @@ fn audit_action_name(change: &Change) -> Option<&'static str> {
         (_, Some(StackAction::Resume)) => "resume",
         (_, Some(StackAction::Adopt)) => "adopt",
         (_, Some(StackAction::Restore)) => "restore_snapshot",
-        // These changes are initiated by the cluster, not by a user.
+        // Do not audit `Expand` or the end of a drift check. The cluster initiates both, not a
+        // user.
         (_, Some(StackAction::Expand)) | (Change::EndCheck { .. }, _) => return None,
         (Change::Create { .. }, _) => "create",
         (Change::Update { .. }, _) => "update",

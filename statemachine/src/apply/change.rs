@@ -24,8 +24,8 @@ pub(crate) enum RevisionCause {
 }
 
 impl RevisionCause {
-    /// Returns whether this is an automatic rollback. An automatic rollback undoes the failed
-    /// revision entirely, even for resources that it marked as protected.
+    /// Returns whether this is an automatic rollback. Such a rollback undoes the failed revision
+    /// entirely, and ignores any resource protection which that revision added.
     pub(crate) fn is_automatic_rollback(self) -> bool {
         matches!(self, RevisionCause::Rollback(_, true))
     }
@@ -51,8 +51,9 @@ impl ApplyContext<'_> {
         let Some(id) = self.state.stack_named(&namespace, &name) else {
             return Outcome::Rejected(Rejection::StackNotFound { name });
         };
-        // If this change has to wait behind an earlier change, it is stored in `stages` under its
-        // request id. Reject the request if that key is already taken.
+        // A change that must wait for an earlier change is stored in `stages`, keyed by its request
+        // id. Changes that are uploaded in parts use the same map. Reject the request if its id is
+        // already in use there.
         if let Some(stage) = self.state.stages.get(&request) {
             return Outcome::Rejected(Rejection::StageIncomplete {
                 stage: request,
@@ -124,8 +125,9 @@ impl ApplyContext<'_> {
     ) -> Result<bool, Rejection> {
         self.check_base(id, base)?;
         let consent = std::mem::take(&mut difference.consent);
-        // An empty change normally creates no revision. A plan that lists explicit actions does
-        // create a revision, so that the same plan cannot be applied twice.
+        // Do not create a revision if the submission changes nothing. The exception is a plan that
+        // lists explicit actions: a new revision makes that plan stale, so the plan cannot be
+        // applied twice.
         if difference == Difference::default()
             && consent.actions().is_none_or(|actions| actions.count() == 0)
             && cause == RevisionCause::Declared
@@ -147,8 +149,8 @@ impl ApplyContext<'_> {
         Ok(false)
     }
 
-    /// Resets the stack's failures when it is resubmitted unchanged. No revision is created, so a
-    /// paused stack stays paused.
+    /// Handles a submission that does not change the stack, and clears the stack's failures. No
+    /// revision is created, so a paused stack stays paused.
     fn resubmit_unchanged(&mut self, id: StackId, consent: &Consent) {
         self.require_consent(id);
         self.apply_plan_consent(id, consent);
@@ -168,9 +170,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether resubmitting an unchanged template still causes work: an update hook, an
-    /// `always_update` resource, or the replacement of an object marked unhealthy. If so, the
-    /// stack's update stays in progress until the stack converges again.
+    /// Returns whether resubmitting an unchanged template still causes work. If so, the stack's
+    /// update stays in progress until the stack converges again.
+    ///
+    /// Work arises if a resource has an update hook, sets `always_update`, or is marked unhealthy
+    /// and must be replaced.
     fn resubmission_starts_work(&self, id: StackId) -> bool {
         let stack = self.state.stack(id);
         let reacts = |id: &ResourceId| {
@@ -198,8 +202,9 @@ impl ApplyContext<'_> {
         let row = &self.state.stack(id).row;
         let has_explicit_action = difference.action.is_some();
         if to == row.revision && !row.deleting && failed.is_none() && !has_explicit_action {
-            // Record the outcome even though the rollback is a no-op. Otherwise a delayed duplicate
-            // of this request could arrive after later changes and undo them.
+            // The stack is already at the target revision. Still accept the request, so that its
+            // outcome is stored for deduplication. Otherwise a delayed duplicate could arrive after
+            // later changes and undo them.
             self.check_base(id, base)?;
             return Ok(true);
         }

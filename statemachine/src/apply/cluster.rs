@@ -37,8 +37,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Re-evaluates all resources with failures, so that failed resources are retried under the new
-    /// feature level.
+    /// Queues all failing resources for re-evaluation. Called when the cluster's feature level is
+    /// raised, because the newly enabled rules may allow a retry.
     fn wake_failed(&mut self) {
         let stacks = self.state.stacks.values();
         let subjects: Vec<RetrySubject> = stacks
@@ -53,17 +53,17 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Shortens the waits that an earlier release imposed on `Unknown` instances.
+    /// Shortens overly long waits that an earlier release stored.
     ///
-    /// Such an instance waits until its last provider call can no longer take effect. Earlier
-    /// releases waited for the call's deadline, up to an hour, even if the engine had declined to
-    /// make the call.
+    /// An `Unknown` instance waits until its last provider call can no longer take effect. Earlier
+    /// releases waited up to an hour for the call's deadline, even if the engine never made the
+    /// call. This method reduces such waits to a short grace period.
     fn end_declined_calls(&mut self) {
         let deadline_ms = self.late_effect_deadline_ms();
         let waits = |row: &InstanceRow| {
             let effect = row.effect.as_ref();
-            // Also shorten the wait of an instance whose probe is running. If that probe finds no
-            // object, the instance would otherwise wait until the old deadline.
+            // Include instances that are being probed right now. If the probe finds no object, the
+            // instance goes back to waiting, and would still have the old, long deadline.
             let flight = row.in_flight();
             let is_idle_or_probing = flight.is_none_or(|flight| flight.action == Action::Probe);
             row.observed == ObservedState::Unknown
@@ -90,7 +90,8 @@ impl ApplyContext<'_> {
         Outcome::Member(self.state.cluster.last_member)
     }
 
-    /// Times out stacks and drops staged changes whose deadline has passed.
+    /// Handles expired deadlines. Stack operations that have run too long time out. Changes that
+    /// were uploaded in parts but not committed in time are dropped.
     pub(crate) fn fire_deadlines(&mut self) -> Outcome {
         let now_ms = self.stamp.state_ms;
         let passed = |id: &StackId| {

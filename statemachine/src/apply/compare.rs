@@ -1,5 +1,7 @@
-//! Compares a change with the stack's latest revision to enforce the resource limit and resource
-//! protection. The same code handles single-entry and staged changes.
+//! Compares a change with the stack's latest revision, to check that the stack stays within its
+//! resource limit and loses no protected resource.
+//!
+//! Used both for changes that fit in one log entry and for changes that are uploaded in parts.
 
 use crate::apply::change::RevisionCause;
 use crate::command::{Difference, SetResource};

@@ -32,8 +32,8 @@ pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow 
     }
 }
 
-/// Returns whether a revision stops ignoring a property. The object may then differ from the
-/// template although the definition is unchanged.
+/// Returns whether `after` removes a path from the resource's `ignore_changes`. The object may have
+/// drifted at that path, so it may need an update even though its definition is unchanged.
 fn ignores_less(before: Option<&DesiredRow>, after: Option<&DesiredRow>) -> bool {
     fn paths(row: &DesiredRow) -> &[Text] {
         row.policy.as_deref().map_or(&[], |it| &it.ignore_changes)
@@ -46,8 +46,9 @@ fn ignores_less(before: Option<&DesiredRow>, after: Option<&DesiredRow>) -> bool
 }
 
 impl ApplyContext<'_> {
-    /// Stores the resource's definition and template fragment, and increments their reference
-    /// counts on behalf of the returned row.
+    /// Builds the row that holds a resource's desired state. The resource's definition and template
+    /// fragment are stored separately and reference-counted. The returned row owns one reference to
+    /// each.
     pub(crate) fn intern_item(&mut self, item: &SetResource, revision: Revision) -> DesiredRow {
         if let Some(definition) = &item.definition {
             self.intern_definition(definition);
@@ -128,13 +129,16 @@ impl ApplyContext<'_> {
         dropped + added
     }
 
-    /// Called when a user submits a new definition of a resource. Withdraws the approvals that were
-    /// given for the previous definition. `had_trigger` is set if the resource still had an
-    /// unfinished automatic change, such as a drift repair.
+    /// Withdraws a resource's approvals when a user submits a new definition, because they were
+    /// given for the previous definition.
+    ///
+    /// `had_trigger` is `true` if an automatic change of the resource, such as a drift repair, is
+    /// still unfinished.
     fn start_submitted_change(&mut self, id: ResourceId, had_trigger: bool) {
         if !had_trigger {
-            // Mark all earlier automatic changes as handled. Otherwise, if the new definition adds
-            // a reference to a resource that drifted in the past, this change would count as drift.
+            // Make sure that this change is attributed to the user. The new definition may add a
+            // reference to a resource that drifted in the past, which would make the change look
+            // like a drift repair. To prevent that, mark all earlier automatic changes as handled.
             self.finish_automatic_changes(id, self.index - 1);
         }
         self.withdraw_approvals(id);
@@ -211,8 +215,8 @@ impl ApplyContext<'_> {
         resource.unsettled = 0;
         for required in &requires {
             self.state.dependents.remove(*required, id);
-            // The dependency may be a placeholder for an undeclared name, kept only because this
-            // resource referred to it. Re-evaluate the placeholder so that it can be removed.
+            // A reference to an undeclared name creates a placeholder resource. This may have been
+            // the last such reference, so queue the placeholder for possible removal.
             let other = self.state.resource(*required);
             if other.desired().is_none() && other.current.is_none() && !other.has_deposed() {
                 self.enqueue(*required);
@@ -279,7 +283,8 @@ impl ApplyContext<'_> {
         self.schedule_stack_check(stack_id);
     }
 
-    /// Adds a resource to the stack indexes that are derived from its desired state.
+    /// Adds a resource to its stack's lookup tables, such as which resources use each parameter.
+    /// The entries are derived from the resource's desired state.
     fn link(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let stack_id = resource.row.stack;
@@ -310,9 +315,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the resource called `name`. If the stack has no such resource, adds an empty
-    /// placeholder for dependency edges to point to. A placeholder never settles, so its dependents
-    /// wait and report the missing name.
+    /// Returns the resource called `name`, or adds an empty placeholder if the stack has no such
+    /// resource.
+    ///
+    /// The placeholder lets other resources depend on an undeclared name. A placeholder never
+    /// becomes ready, so those resources wait and report the missing name.
     fn resource_or_placeholder(&mut self, stack: StackId, name: &Text) -> ResourceId {
         match self.state.stack(stack).names.get(name) {
             Some(id) => *id,
@@ -337,7 +344,8 @@ impl ApplyContext<'_> {
             return;
         };
         if undo.items.contains_key(&name) {
-            // If a revision sets a resource twice, keep the state from before the first change.
+            // This revision has already changed the resource once. A rollback must restore the
+            // state from before that first change, so keep the existing undo record.
             if let Some(before) = before {
                 self.drop_desired(&before);
             }

@@ -80,8 +80,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Drains or undrains a member. The setting also applies to future incarnations of the member's
-    /// engine.
+    /// Sets whether a member is drained, which means that its engine receives no new work. The
+    /// setting persists when the engine restarts and registers again.
     pub(crate) fn drain_member(&mut self, member: u64, drained: bool) -> Outcome {
         let all = &mut self.state.cluster.drained;
         match all.binary_search(&member) {
@@ -118,7 +118,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Marks every assignment in flight on the member's engine as lost.
+    /// Marks all unfinished actions of the engine on `member` as lost, which means that their
+    /// outcome is unknown.
     fn lose_assignments(&mut self, member: u64) {
         let Some(engine) = self.state.engines.get(&member) else {
             return;
@@ -127,9 +128,9 @@ impl ApplyContext<'_> {
         for id in assigned {
             let row = &self.state.instance(id).row;
             if row.traits.derived_id && row.in_flight().is_some_and(|it| it.is_update_follower()) {
-                // This update was queued behind another update in a chunk, and may not even be
-                // needed. The type has no external object whose state could be unknown, so just
-                // withdraw the assignment.
+                // Withdraw the assignment instead of marking the instance as `Unknown`. This type
+                // has no external object, so its state cannot be in doubt. The update was also
+                // queued behind another update in the same batch, and may not be needed.
                 self.withdraw_follower(id);
                 continue;
             }
@@ -140,11 +141,12 @@ impl ApplyContext<'_> {
 
     /// Handles an operator's declaration that a host is permanently gone.
     ///
-    /// Instances bound to the host are forgotten and recreated elsewhere. Other instances whose
-    /// call was lost on that host are probed from another host.
+    /// Instances whose objects lived on the host are removed from the state and recreated
+    /// elsewhere. If the host was only running a provider call for an instance, another host checks
+    /// that call's outcome.
     ///
-    /// The work is spread over multiple log entries. Until it finishes, engines on the host receive
-    /// no assignments, because the instances they would act on may be about to be forgotten.
+    /// The cleanup spans multiple log entries. Until it finishes, engines on the host receive no
+    /// work, because they could act on instances that are about to be removed.
     pub(crate) fn forget_host(&mut self, host: &Text) -> Outcome {
         let on_host = |engine: &&Engine| engine.row.host == *host;
         let engines = &self.state.engines;
@@ -178,8 +180,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Continues removing from the state the instances on hosts that an operator has declared
-    /// permanently gone. Stops when `budget`, the work allowed in this log entry, runs out.
+    /// Continues the cleanup for hosts that an operator has declared permanently gone, by removing
+    /// their instances from the state. `budget` limits the work done in this log entry.
     pub(crate) fn continue_forgetting_hosts(&mut self, budget: &mut usize) {
         while let Some(host) = self.state.cluster.forgetting.first().cloned() {
             if !self.forget_host_batch(&host, budget) {
@@ -190,12 +192,14 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Processes a batch of the instances on a permanently lost `host`. Returns `true` if none
-    /// remain.
+    /// Processes a batch of the instances that are tied to a permanently lost `host`. Returns
+    /// `true` if none remain.
     ///
-    /// An instance whose object lives on the host is removed from the state. If the host only made
-    /// an interrupted call for the instance, other hosts may now probe it. Each instance costs one
-    /// unit of `budget`, plus one unit per dependent.
+    /// If an instance's object lived on the host, the instance is removed from the state. If the
+    /// host was only running a provider call for the instance, other hosts may now check that
+    /// call's outcome.
+    ///
+    /// Each instance costs one unit of `budget`, plus one unit per dependent.
     fn forget_host_batch(&mut self, host: &Text, budget: &mut usize) -> bool {
         while let Some(id) = self.state.first_instance_on(host) {
             if *budget == 0 {
@@ -216,8 +220,9 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Lets an engine on any host probe the instance. Normally, only the host that made an
-    /// interrupted call determines its outcome. Use this when that host can no longer do so.
+    /// Allows any host to determine the outcome of the instance's interrupted provider call.
+    /// Normally, only the host that made the call may do so. Use this method when that host is no
+    /// longer able to.
     pub(super) fn unpin_call(&mut self, id: InstanceId) {
         self.edit(id, |row| {
             if let Some(effect) = &mut row.effect {

@@ -28,7 +28,8 @@ pub(crate) struct HealthMark {
     pub(crate) with_next_change: bool,
 }
 
-/// Returns the reason for a mark, or `None` if it is empty.
+/// Returns the client's reason for marking an object as healthy or unhealthy, or `None` if the
+/// reason is empty.
 fn given(reason: &str) -> Option<Text> {
     (!reason.is_empty()).then(|| reason.into())
 }
@@ -56,8 +57,10 @@ impl ApplyContext<'_> {
     }
 
     /// Validates a request to mark resource `name` as healthy or unhealthy, and returns the
-    /// affected instances. For a group or nested template, the request is accepted for all objects
-    /// inside or for none.
+    /// affected instances.
+    ///
+    /// If `name` is a group or nested template, the request covers every object inside. If any of
+    /// those objects cannot be marked, the whole request is rejected.
     fn check_mark(
         &self,
         stack: StackId,
@@ -128,9 +131,9 @@ impl ApplyContext<'_> {
         if !drift.is_some_and(ReportedDrift::is_mark) {
             return;
         }
-        // Scheduling a replacement clears the instance's fingerprint, and removing the mark does
-        // not restore it. If a replacement was already scheduled, the instance therefore gets an
-        // in-place update.
+        // If a replacement was already scheduled, the instance now gets an in-place update instead.
+        // Scheduling cleared the fingerprint (the digest of the applied inputs), so the instance
+        // still looks out of date.
         self.edit_metadata(id, |row| {
             row.drift = None;
             row.marked_healthy = true;
@@ -157,9 +160,11 @@ impl ApplyContext<'_> {
         self.track_drift(id, true);
     }
 
-    /// Replaces an instance because a plan requested the replacement. If the instance is protected,
-    /// has a running action or is in an unknown state, no replacement starts. Only the approval to
-    /// destroy the instance is recorded.
+    /// Schedules a replacement that a plan requested.
+    ///
+    /// The replacement cannot start if the instance is protected, has a running action or is in an
+    /// unknown state. In those cases, this method only records that destroying the instance is
+    /// approved.
     pub(crate) fn force_replacement(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         match row.is_present() && !self.is_protected(row.resource) {
@@ -183,8 +188,8 @@ impl ApplyContext<'_> {
         };
         let marked: Vec<InstanceId> = drifted.filter(is_marked).collect();
         for id in marked {
-            // Attribute the replacement to the user's submission, so that the submission's consent
-            // also covers any dependents that must be replaced.
+            // Replacing this object may require replacing its dependents. Record the user's
+            // submission as the cause, so that those replacements count as approved too.
             if *consent == Consent::Submission {
                 self.set_cause(self.state.instance(id).row.resource, Origin::Submission);
             }
@@ -199,8 +204,8 @@ impl ApplyContext<'_> {
     /// object may need its name, address or disk.
     pub(crate) fn replace_marked(&mut self, id: InstanceId) -> bool {
         let owner = self.state.instance(id).row.resource;
-        // Start no replacement while the state is being loaded. The instance may have to be
-        // replaced together with a dependency, and that has not been computed yet.
+        // Do not start a replacement while the state is being loaded. At that point, it is not yet
+        // known whether the instance must be replaced together with one of its dependencies.
         if self.loading
             || self.state.resource(owner).unsettled > 0
             || !self.state.wanted(id)
@@ -225,8 +230,10 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Returns the transitive dependents of `id` that are also due to be replaced. They are deleted
-    /// before `id`, because a volume, for example, cannot be deleted while its attachment exists.
+    /// Returns the direct and indirect dependents of `id` that are also scheduled for replacement.
+    ///
+    /// These dependents must be deleted before `id`. For example, a volume cannot be deleted while
+    /// its attachment exists.
     fn marked_dependents(&self, id: InstanceId) -> Vec<InstanceId> {
         let is_due = |id: &InstanceId| {
             let row = &self.state.instance(*id).row;

@@ -1,5 +1,6 @@
-//! Expires old revisions, events, request outcomes and tombstones. The leader chooses the cutoff,
-//! but data that is still needed is kept regardless.
+//! Removes old history: revisions, events, stored request outcomes and the tombstones of deleted
+//! instances. The leader decides how far back to keep history, but data that is still needed is
+//! never removed.
 
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, RequestId, Revision, StackId};
@@ -21,8 +22,8 @@ impl ApplyContext<'_> {
             let name = id.to_string().into();
             return Outcome::Rejected(Rejection::StackNotFound { name });
         };
-        // Keep the undo records needed to roll back to the last settled revision or to restore the
-        // oldest snapshot.
+        // Limit how much history is removed. The stack must remain able to roll back to the last
+        // revision that converged, and to restore its oldest snapshot.
         let snapshots = stack.row.snapshots.iter();
         let oldest_snapshot = snapshots.map(|snapshot| snapshot.revision).min();
         let through = revisions_through.min(stack.row.settled_revision);
@@ -35,8 +36,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Expires the undo records up to and including revision `through`, so the changes can no
-    /// longer be rolled back. The rows are removed in batches. Returns `true` if no rows remain.
+    /// Discards the data needed to roll back revisions up to and including `through`. The rows are
+    /// deleted in batches, possibly over several log entries. Returns `true` if no rows remain.
     pub(crate) fn expire_revisions(&mut self, id: StackId, through: Revision) -> bool {
         // If rows of earlier expired revisions are still being deleted, only queue the new rows.
         // Later `Advance` commands delete them in batches.
@@ -79,8 +80,8 @@ impl ApplyContext<'_> {
             if oldest.get().is_empty() {
                 oldest.remove();
             }
-            // Re-evaluate the stack. If it is being deleted, these rows may be all that delays its
-            // removal.
+            // A deleted stack is removed from the state only after its history is gone. This may be
+            // the last row, so check the stack again.
             self.schedule_stack_check(id);
             if let Some((name, before)) = item {
                 if let Some(before) = before {

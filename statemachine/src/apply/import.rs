@@ -34,7 +34,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Validates those imports in a change whose target resources are already declared.
+    /// Validates imports into resources that the stack already declares. Imports into other
+    /// resources are skipped.
     pub(crate) fn check_imports(&self, stack: StackId, items: &[Import]) -> Result<(), Rejection> {
         let names = &self.state.stack(stack).names;
         for item in items {
@@ -47,11 +48,11 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Checks the imports into resources that `difference` sets and that have no instance yet.
-    /// Rejects the change if another instance already owns an imported object.
+    /// Rejects a change that imports an object which another instance already owns.
     ///
-    /// Resources that already have an instance are validated by `check_imports`. Host-bound
-    /// resources without an explicit host are validated when the import is applied.
+    /// Covers only resources that `difference` declares and that have no instance yet.
+    /// `check_imports` covers resources that have an instance. If an object lives on a specific
+    /// host but the resource names no host, the check is deferred until the import is applied.
     pub(crate) fn check_new_imports(
         &self,
         stack: Option<StackId>,
@@ -83,9 +84,10 @@ impl ApplyContext<'_> {
         Ok(())
     }
 
-    /// Returns whether an instance already owns `object`. The importer appends a suffix to tell
-    /// apart distinct objects that have the same id. For an id with such a suffix, the result is
-    /// always `false`.
+    /// Returns whether an instance already owns `object`.
+    ///
+    /// Distinct objects can have the same id, in which case the import appends a suffix to the id.
+    /// Always returns `false` for an id with such a suffix.
     fn is_object_owned(
         &self,
         type_name: &str,
@@ -98,8 +100,10 @@ impl ApplyContext<'_> {
         !id.contains(ID_SUFFIX_SEPARATOR) && holder.is_some()
     }
 
-    /// Applies the imports of a change, or queues them until the change's resources are applied. No
-    /// action starts in the stack in the meantime.
+    /// Applies the imports that accompany a change.
+    ///
+    /// The imports are queued instead if the change is not fully applied yet, or if they are too
+    /// many for one log entry. No action starts in the stack while imports are queued.
     pub(crate) fn apply_or_queue_imports(&mut self, stack: StackId, items: Vec<Import>) {
         if items.is_empty() {
             return;
@@ -126,8 +130,9 @@ impl ApplyContext<'_> {
             .and_then(|id| self.check_import(id, &item.object).map(|()| id));
         match checked {
             Ok(id) => self.record_import(stack, id, &item.resource, item.object),
-            // Another instance still owns the object. Record the import anyway, so that the
-            // resource waits for that object instead of creating a new object.
+            // The object to import still belongs to another instance, so the import cannot finish
+            // yet. Record the import anyway. The resource then waits for the object instead of
+            // creating a new object.
             Err(Rejection::PhysicalIdHeld { physical_id }) => {
                 let message = Message::ImportBlocked { physical_id };
                 self.emit(Some(stack), EventKind::Resolved, message);
@@ -162,8 +167,8 @@ impl ApplyContext<'_> {
         let Some(definition) = resource.definition() else {
             return Err(Rejection::ResourceNotFound { name: name() });
         };
-        // A type with `derived_id` has no external object to read. Without private provider data in
-        // the request, there is nothing to import.
+        // A type with `derived_id` has no external object, so an id alone is not enough to import
+        // the resource. The request must include the provider's private data.
         if resource.traits().derived_id && object.private.is_empty() {
             return Err(Rejection::NothingToImport { name: name() });
         }
@@ -172,8 +177,9 @@ impl ApplyContext<'_> {
             if row.in_flight().is_some() {
                 return Err(Rejection::ActionInFlight { name: name() });
             }
-            // A lost action may have created or adopted an object. Importing a different one now
-            // would leak it.
+            // An interrupted action may have created or adopted an object that is not recorded yet.
+            // Importing a different object now would leak the first object, so wait for the probe
+            // to find out.
             if row.is_unknown() && row.traits.can_probe && !row.on_hold {
                 return Err(Rejection::ActionInFlight { name: name() });
             }
@@ -220,8 +226,9 @@ impl ApplyContext<'_> {
                 return;
             }
             if row.is_unknown() && (row.on_hold || !row.traits.can_probe) {
-                // An earlier action has an unknown outcome that no probe can determine. Treat the
-                // import as the operator's statement that the action created no other object.
+                // An earlier action was interrupted, and the provider cannot determine whether it
+                // created an object. Only an operator can decide that. By requesting the import,
+                // the operator implies that no other object exists.
                 self.resolve_as_absent(current);
             }
         }
@@ -244,9 +251,11 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Returns whether the instance is to import an existing object instead of creating a new
-    /// object. Always `false` for an instance that awaits deletion: the resource's pending import
-    /// is meant for the next instance.
+    /// Returns whether the instance will import an existing object instead of creating a new
+    /// object.
+    ///
+    /// A pending import is stored on the resource, which may also have an old instance that awaits
+    /// deletion. The import never applies to that old instance.
     pub(crate) fn is_importing(&self, id: InstanceId) -> bool {
         let row = &self.state.instance(id).row;
         self.state.wanted(id) && self.state.resource(row.resource).row.import.is_some()

@@ -1,5 +1,7 @@
-//! Applies the results of background drift checks. A result is discarded as stale if the instance
-//! has had an assignment since the read began.
+//! Applies the results of background drift checks.
+//!
+//! If an engine was assigned an action on the instance after the check began, the result may be
+//! stale and is discarded.
 
 use crate::command::ObserveItem;
 use crate::context::ApplyContext;

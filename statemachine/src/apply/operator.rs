@@ -26,7 +26,8 @@ impl ApplyContext<'_> {
             self.retry_held(instance);
             let row = &self.state.instance(instance).row;
             if row.on_hold && row.traits.can_probe && row.is_unknown() {
-                // The last probe was inconclusive, but another probe may succeed.
+                // The instance is waiting for an operator because the provider could not determine
+                // its state. Clear the hold, so that the provider tries again.
                 self.edit_metadata(instance, |row| row.on_hold = false);
             }
         }
@@ -103,9 +104,10 @@ impl ApplyContext<'_> {
         Ok(id)
     }
 
-    /// Returns whether an operator may move a physical id from instance `holder` to instance `id`.
+    /// Returns whether an operator may reassign the physical id of instance `holder` to instance
+    /// `id`.
     ///
-    /// The type's ids must be names, such as paths, which a new object can reuse. With
+    /// This is allowed only if the type's ids are reusable names, such as file paths. With
     /// `Feature::ResolveWithinNamespace`, both instances must also be in the same namespace.
     fn may_take_name(&self, id: InstanceId, holder: InstanceId) -> bool {
         let namespace = |id: InstanceId| {
@@ -118,8 +120,10 @@ impl ApplyContext<'_> {
                 || namespace(id) == namespace(holder))
     }
 
-    /// Returns whether an obsolete instance may never be deleted, either because its deletion is
-    /// marked as failed (although retries continue) or because no engine supports its type.
+    /// Returns whether an instance is due to be deleted, but the deletion might never succeed.
+    ///
+    /// This is the case if the deletion is marked as failed (although retries continue), or if no
+    /// engine supports the instance's type.
     fn is_undeletable(&self, id: InstanceId) -> bool {
         let instance = self.state.instance(id);
         let retry_state = instance.retry_state.as_ref();
@@ -130,9 +134,10 @@ impl ApplyContext<'_> {
             && (retry_state.is_some_and(|retry_state| retry_state.failed) || self.has_no_engine(id))
     }
 
-    /// Returns whether no live engine supports the instance's type. Always `false` for an instance
-    /// that requires a specific host. For such an instance, the operator must instead declare the
-    /// host gone with `anneal engine forget`.
+    /// Returns `true` if no running engine supports the instance's type.
+    ///
+    /// Always `false` for an instance that is tied to a specific host. To give up on such an
+    /// instance, the operator must declare its host gone with `anneal engine forget`.
     fn has_no_engine(&self, id: InstanceId) -> bool {
         let definition = self.state.instance(id).row.definition;
         let type_name = &self.state.catalogue.definition(definition).type_name;
@@ -157,9 +162,10 @@ impl ApplyContext<'_> {
         if let Some(holder) = self.other_holder(id, &physical_id) {
             let message = Message::ResolvedReassigned { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            // The physical id is a reusable name, and the operator says that the name now belongs
-            // to `id`. The record of `holder` is therefore out of date and is removed. If `holder`
-            // has a running action, only clear its id: that action will find no object.
+            // Another instance, `holder`, is recorded with the same physical id. The id is a
+            // reusable name, and the operator has stated that it now belongs to `id`, so remove
+            // `holder` from the state. If `holder` has a running action, only clear its physical
+            // id: that action will find no object.
             match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
                 None => self.forget(holder),

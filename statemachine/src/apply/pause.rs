@@ -1,4 +1,5 @@
-//! Pauses and resumes the whole cluster, either on an operator's request or after a re-bootstrap.
+//! Pauses and resumes the whole cluster. An operator can request a pause, and a cluster that is
+//! rebuilt from a backup or a surviving member starts paused.
 
 use crate::command::ExistingObject;
 use crate::context::ApplyContext;
@@ -61,12 +62,11 @@ impl ApplyContext<'_> {
         self.pause_cluster(true)
     }
 
-    /// After a cluster recovery, lets any host probe the outcome of an interrupted call. Normally,
-    /// only the host that made the call may do so, using its local record of the call.
+    /// After a cluster recovery, lets any host check the outcome of an interrupted provider call.
     ///
-    /// That record is now unreliable. A host discards the record once the cluster has stored the
-    /// result, which the old cluster may have done. A missing record therefore no longer proves
-    /// that the call was never made.
+    /// Normally, the host that made the call consults its local record, and a missing record proves
+    /// that the call never started. That proof no longer holds: the old cluster may have stored the
+    /// result, after which the host discarded the record.
     fn unpin_all_calls(&mut self) {
         let all = self.state.instances.iter();
         let pinned = all.filter(|(_, instance)| instance.row.pinned_host().is_some());
@@ -74,9 +74,11 @@ impl ApplyContext<'_> {
         pinned.into_iter().for_each(|id| self.unpin_call(id));
     }
 
-    /// Prevents duplicate objects after a cluster is recovered. The old cluster may have created
-    /// objects that the recovered state does not record, so each resource without an object is
-    /// marked to search for such an object and adopt it.
+    /// Prevents duplicate objects after a cluster is recovered.
+    ///
+    /// The old cluster may have created objects after the recovered state was saved. Each resource
+    /// without an object is therefore marked for import: before creating an object, the provider
+    /// searches for an existing object to adopt.
     fn adopt_leftover_objects(&mut self) {
         let may_have_leftover = |id: ResourceId| {
             let resource = self.state.resource(id);
@@ -85,9 +87,9 @@ impl ApplyContext<'_> {
                 instance.row.is_absent() && instance.row.in_flight().is_none()
             });
             let can_adopt = !resource.traits().derived_id && resource.row.import.is_none();
-            // Do not adopt an object for a provider plugin resource whose create has already
-            // failed. An existing object of that name belongs to another owner, and plugin objects
-            // have no ownership tag that would reveal this.
+            // Skip a resource of a provider plugin if its create has already failed. Any existing
+            // object with that name belongs to another owner. Plugin objects have no ownership tag,
+            // so adoption could not detect the mistake.
             let create_failed = resource.traits().outlives_engine && resource.retry_state.is_some();
             resource.definition().is_some() && can_adopt && has_no_object && !create_failed
         };

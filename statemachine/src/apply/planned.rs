@@ -9,11 +9,11 @@ use crate::outcome::Rejection;
 use crate::row::{ObservedState, ReportedDrift};
 
 impl ApplyContext<'_> {
-    /// Rejects a change if an instance in the plan's `forget`, `taint` or `restore` list has a
-    /// running action or an unknown state.
+    /// Rejects a plan that forgets, taints or restores a busy instance. An instance is busy if it
+    /// has a running action or an unknown state.
     ///
-    /// Such an instance cannot just be skipped: an object that should be kept would be deleted, or
-    /// a requested replacement would be lost.
+    /// Skipping just that instance would be unsafe. An object that the plan keeps could be deleted,
+    /// or a requested replacement could be lost.
     pub(crate) fn check_planned_actions(&self, consent: &Consent) -> Result<(), Rejection> {
         let Some(actions) = consent.actions() else {
             return Ok(());
@@ -29,15 +29,16 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Applies a plan's actions. Instances that no longer exist are ignored.
+    /// Applies the explicit actions listed in a reviewed plan, such as tainting an instance or
+    /// removing it from the state. Actions on instances that no longer exist are ignored.
     pub(crate) fn apply_planned_actions(&mut self, stack: StackId, actions: &PlannedActions) {
         self.edit_stack(stack).consent.planned_at = self.index;
         if let Some(host) = &actions.host {
             self.move_to_host(stack, host);
         }
         self.wake_cascades(stack);
-        // Remember which instances have their deletion cancelled. `State::wanted` is still false
-        // for them, because their definitions are applied after these actions.
+        // Track the instances whose deletion the plan cancels. `State::wanted` cannot identify them
+        // yet, because their resource definitions are applied only after this method returns.
         let mut restored = Vec::new();
         if self.state.has(Feature::Configurations) {
             self.set_plan(stack, &actions.order, &actions.skip);
@@ -112,8 +113,10 @@ impl ApplyContext<'_> {
         current.is_some_and(|current| current != id && self.state.instance(current).row.may_exist())
     }
 
-    /// Places all resources of the stack on `host`. The work is not divided into batches, because a
-    /// stack moves only after the permanent loss of a host.
+    /// Reassigns the stack's resources that are placed on a specific host to `host`.
+    ///
+    /// All resources are updated in one log entry. Batching is unnecessary, because a stack moves
+    /// only after the permanent loss of a host.
     fn move_to_host(&mut self, stack: StackId, host: &Text) {
         let place = |policy: &mut Option<Box<Policy>>| {
             if let Some(policy) = policy
@@ -134,11 +137,12 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Cancels the replacements that an earlier plan scheduled because of changed values and that
-    /// have not started. These instances are updated instead.
+    /// Cancels the pending replacements of an earlier plan. Applies to replacements that were
+    /// caused by changed values and have not started. Those instances are updated in place instead.
     ///
-    /// The filter must ignore `cascade_replace`. An instance that the earlier plan deletes before
-    /// creating its replacement has that flag set while the deletion is waiting.
+    /// The filter uses `wanted_unless_cascaded` in order to ignore `cascade_replace`. That flag is
+    /// set on instances that wait to be deleted ahead of their replacement, and those instances
+    /// must be included.
     fn cancel_planned_replacements(&mut self, stack: StackId) {
         let drifted = self.state.stack(stack).drifted.iter().copied();
         let is_waiting = |id: &InstanceId| {

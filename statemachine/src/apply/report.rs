@@ -29,9 +29,9 @@ impl ApplyContext<'_> {
         for item in items {
             outcomes.push(self.apply_report(item));
             self.reported = ReportedScope::default();
-            // Run the convergence rules after each item, not once at the end. The results of a
-            // chunk arrive in dependency order, and the next item may need this resource to be
-            // settled already.
+            // Propagate each result before applying the next. The results of a batch arrive in
+            // dependency order, so the next result may require this resource to be marked as up to
+            // date.
             self.apply_rules();
         }
         Outcome::Reported(outcomes)
@@ -73,11 +73,11 @@ impl ApplyContext<'_> {
         ReportOutcome::Counts
     }
 
-    /// Remembers the id scope of the report that is about to be applied, that is, the location and
-    /// account within which its physical id is unique.
+    /// Saves the id scope from an engine's report, for use while the report is applied. An id scope
+    /// is the location and account within which a physical id is unique.
     ///
-    /// The engine may also have computed the scope of another instance that has the same id but no
-    /// stored scope. That scope is stored too.
+    /// Another instance may have the same physical id but no stored scope. If the engine determined
+    /// that instance's scope too, this method stores it.
     fn accept_scope(&mut self, reported: ReportedScope) {
         if !self.state.has(Feature::IdsAreScoped) {
             return;
@@ -103,8 +103,9 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(id).row;
         let begun = action_start(self.state, id, self.stamp)?;
         let begun = match row.signal_wait {
-            // Index 0 avoids reporting the start twice. An event already reported it when the
-            // instance began waiting for a signal.
+            // An earlier event, emitted when the instance began waiting for a signal, already
+            // reported the start of this action. Set the index to 0 so that the start is not
+            // reported again.
             Some(_) => ActionStart { index: 0, ..begun },
             None => begun,
         };
@@ -166,7 +167,8 @@ impl ApplyContext<'_> {
                     physical_id,
                 },
             ) => self.on_indeterminate(id, assignment, Message::external(&message), physical_id),
-            // A result that does not match the assigned action is treated as indeterminate.
+            // The engine reported a result that is not valid for the assigned action. Treat the
+            // action's outcome as unknown.
             (_, other) => {
                 let result = result_name(&other).into();
                 let message = Message::UnexpectedResult { result };
@@ -184,9 +186,9 @@ impl ApplyContext<'_> {
         let (owner, physical_id) = (row.resource, row.physical_id.clone());
         let is_last = row.is_current() && self.state.resource(owner).definition().is_none();
         if is_last && self.reach_hook_after(owner, Hook::PostDelete) {
-            // The object is deleted, but the resource now waits at its `post-delete` hook. Keep the
-            // instance in the state, so that its dependencies are not deleted until the hook is
-            // cleared.
+            // The object is deleted, but the resource has a `post-delete` hook, a breakpoint that
+            // an operator must clear. Until then, keep the instance in the state, which prevents
+            // the deletion of its dependencies.
             return self.edit(id, |row| {
                 row.assignment = None;
                 row.effect = None;
@@ -258,9 +260,9 @@ impl ApplyContext<'_> {
 
     /// Reverts an assignment that the engine declined without calling the provider.
     ///
-    /// If the assignment was retrying an interrupted create, the earlier call may still have
-    /// created an object, so the instance stays `Unknown` until a probe runs. `row.effect` is kept,
-    /// so that the probe knows which object to search for.
+    /// A retry of an interrupted create needs care, because the first attempt may have created an
+    /// object. The instance then stays `Unknown` until a probe runs. `row.effect`, the record of
+    /// that attempt, is kept so that the probe knows which object to search for.
     fn on_declined(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: &Text) {
         let first_attempt = |row: &crate::row::InstanceRow| {
             let key = row.effect.as_ref().map(|effect| effect.key);
@@ -292,7 +294,8 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Declined, Message::external(reason));
     }
 
-    /// Undoes [`ApplyContext::detach_requirers`] for the dependents that still exist.
+    /// Records again that each of `requirers` depends on instance `id`, which undoes
+    /// [`ApplyContext::detach_requirers`]. Skips instances that no longer exist.
     fn reattach_requirers(&mut self, id: InstanceId, requirers: &[InstanceId]) {
         for requirer in requirers {
             let Some(instance) = self.state.instances.get(requirer) else {
@@ -306,8 +309,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Clears the dependencies of an instance whose create had no effect, unless an earlier attempt
-    /// may have created an object.
+    /// Handles a create that had no effect. An instance without an object uses no other instance,
+    /// so its recorded dependencies are cleared. They are kept if an earlier attempt may have
+    /// created an object.
     fn on_create_without_effect(&mut self, id: InstanceId) {
         if !self.state.instance(id).row.is_unknown() {
             self.set_requires(id, Box::default());

@@ -45,8 +45,8 @@ impl ApplyContext<'_> {
         self.emit(Some(id), EventKind::Halted, message);
     }
 
-    /// Marks the stack action in progress as failed. A drift check is exempt, because only
-    /// `EndCheck` finishes a check.
+    /// Marks the stack's running operation, such as a create or update, as failed. A running drift
+    /// check is not affected, because only `EndCheck` ends a drift check.
     pub(crate) fn fail_action(&mut self, id: StackId) {
         let in_progress =
             |last: LastAction| last.result.is_none() && last.action != StackAction::Check;
@@ -61,7 +61,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Marks a failed stack action as in progress again, unless the stack has converged.
+    /// If the stack's last operation, such as a create or update, has failed, marks that operation
+    /// as in progress again. Does nothing if the stack has converged.
     pub(crate) fn resume_action(&mut self, id: StackId) {
         let stack = self.state.stack(id);
         let has_failed = |last: &LastAction| last.result == Some(StackActionResult::Failed);
@@ -74,10 +75,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Finishes the stack action if the stack has converged or is stuck. Returns `true` if the
-    /// action completed successfully.
+    /// Ends the stack's current operation, such as a create or update. The operation succeeds if
+    /// the stack has converged, and fails if the stack is stuck. Returns `true` on success.
     ///
-    /// A drift check in progress is exempt, because only `EndCheck` finishes a check.
+    /// A running drift check is not affected. Only `EndCheck` ends a drift check.
     pub(crate) fn conclude_action(
         &mut self,
         id: StackId,
@@ -90,8 +91,9 @@ impl ApplyContext<'_> {
         };
         let in_progress = last.result.is_none() && last.action != StackAction::Check;
         if converged {
-            // Complete the stack action in progress. An action that was marked as failed also
-            // becomes complete if the stack has only now recovered and converged.
+            // The stack has converged, so its running operation has succeeded. If the last
+            // operation failed and the stack has just recovered, change that operation's result to
+            // success too.
             let completes =
                 in_progress || (last.result == Some(StackActionResult::Failed) && !was_converged);
             if completes {
@@ -107,9 +109,11 @@ impl ApplyContext<'_> {
         false
     }
 
-    /// Starts a drift check and records the check as the stack's last action. If another action,
-    /// such as an update, is in progress, the check runs without being recorded, and the result is
-    /// `true`.
+    /// Starts a drift check. Returns `true` if another operation, such as an update, is already in
+    /// progress.
+    ///
+    /// The check runs in either case, but becomes the stack's `last_action` only if no other
+    /// operation is in progress.
     pub(crate) fn begin_check(&mut self, id: StackId) -> bool {
         let last = self.state.stack(id).row.last_action;
         let is_busy = last.is_some_and(|last| last.result.is_none());
@@ -120,8 +124,10 @@ impl ApplyContext<'_> {
         is_busy
     }
 
-    /// Records the result of a drift check. Returns `true` if the result was ignored, because the
-    /// check was never requested or was superseded by another stack action.
+    /// Records the result of the drift check that began at the log index `start_index`.
+    ///
+    /// Returns `true` if the result was ignored. This happens if no such check was requested, or if
+    /// another operation on the stack has superseded the check.
     pub(crate) fn end_check(
         &mut self,
         id: StackId,
@@ -155,8 +161,10 @@ impl ApplyContext<'_> {
         false
     }
 
-    /// Takes a snapshot of the current revision. The snapshot is recorded as the last stack action
-    /// only if the previous action completed successfully.
+    /// Takes a snapshot of the stack's current revision.
+    ///
+    /// If the stack's last operation succeeded, `last_action` becomes `Snapshot`. Otherwise
+    /// `last_action` keeps showing the failed or running operation.
     pub(crate) fn take_snapshot(
         &mut self,
         id: StackId,

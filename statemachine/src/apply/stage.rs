@@ -39,9 +39,9 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(Rejection::DuplicateResource { name });
         }
         let stack_id = part.stack.filter(|id| self.state.stacks.contains_key(id));
-        // Apply the resource limit to `set` and `remove` separately rather than to their sum, so
-        // that a stack at the limit can still replace all its resources. If the limit was lowered
-        // below the stack's size, the current size is allowed instead.
+        // Check the limit on resources per stack. Count `set` and `remove` separately, so that a
+        // full stack can still swap all its resources in one change. A stack may already exceed the
+        // limit if the limit was lowered, so always allow the stack's current size.
         let declared_count = stack_id.map_or(0, |id| self.state.stack(id).declared.names);
         let (sets, removes) = stage.map_or((0, 0), Stage::size);
         let larger = (sets + part.set.len() as u64).max(removes + part.remove.len() as u64);
@@ -187,11 +187,12 @@ impl ApplyContext<'_> {
         Ok((difference, cause, declared))
     }
 
-    /// Validates a staged change against the stack's current resources.
+    /// Validates a staged change, which was uploaded in several parts, against the stack's current
+    /// resources.
     ///
-    /// Each part was compared with the stack on arrival, and reusing those results keeps the commit
-    /// cheap. The comparison is repeated only after a restart or if the stack's revision has
-    /// changed.
+    /// Each part was compared with the stack on arrival. This method reuses those results to keep
+    /// the commit cheap. The comparison is repeated only after a restart or if the stack's revision
+    /// has changed.
     fn check_staged(
         &self,
         id: Option<StackId>,
@@ -242,7 +243,8 @@ impl ApplyContext<'_> {
         self.touch_stage(id);
     }
 
-    /// Drops up to `budget` items of an expired staged change.
+    /// Cleans up a change that was uploaded in parts but expired before its commit. Removes at most
+    /// `budget` of the uploaded items per call.
     pub(crate) fn drop_staged(&mut self, id: RequestId, budget: usize) {
         for _ in 0..budget {
             match self.take_staged(id) {

@@ -1,5 +1,5 @@
-//! Stores the schemas of worker-defined resource types. The schemas are used only for template
-//! validation, never by the convergence rules.
+//! Stores the schemas of the resource types that external worker processes implement. The schemas
+//! serve only to validate templates. They never affect which actions the state machine schedules.
 
 use std::sync::Arc;
 

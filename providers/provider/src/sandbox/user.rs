@@ -115,8 +115,8 @@ impl UnixUser {
     }
 }
 
-/// Runs `work` with the member's own permissions, even inside [`UnixUser::run`]. Only for paths
-/// that no namespace can influence.
+/// Runs `work` with the permissions of the Anneal process itself, even inside [`UnixUser::run`].
+/// This bypasses the sandbox, so `work` must not use any path that a namespace can influence.
 pub(crate) fn as_member<T>(work: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let Some(member) = MEMBER.with_borrow(Clone::clone) else {
         return work();
@@ -176,8 +176,9 @@ impl Restore {
 impl Drop for Restore {
     fn drop(&mut self) {
         MEMBER.set(self.member.take());
-        // A failure to restore the credentials is harmless if the thread still has them. That is
-        // the case when the switch to the other user was denied in the first place.
+        // Restore the original credentials. If the earlier switch to another user was denied,
+        // restoring can fail too. That failure is harmless, because the thread still has the
+        // original credentials.
         if let Err(error) = self.credentials.install()
             && !Credentials::current().is_ok_and(|now| now == self.credentials)
         {

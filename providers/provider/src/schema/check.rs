@@ -102,8 +102,8 @@ impl Checker<'_> {
     }
 
     fn check_value(&mut self, path: &PropertyPath, property: &PropertySchema, value: &Value) {
-        // Skip unknown values and nulls. A null either leaves the property unset, or selects the
-        // schema's substitute value, `PropertySchema::null`.
+        // An unknown value cannot be checked yet. A null needs no check: the property then counts
+        // as unset, or takes the fallback value in `PropertySchema::null`.
         if value.is_null() || self.is_unknown(path) {
             return;
         }

@@ -100,8 +100,9 @@ pub struct PropertySchema {
     pub update: OnChange,
     /// Whether the value is secret.
     pub secret: bool,
-    /// Makes `get_resource` in this property return the named attribute instead of the id, provided
-    /// that the referenced resource has such an attribute.
+    /// The template function `get_resource` normally returns the id of the referenced resource.
+    /// Inside this property, the function returns the attribute named here instead, if the resource
+    /// has that attribute.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub whole: Option<String>,
     /// If set, the property is recognized but unsupported, and is rejected with this message.
@@ -173,8 +174,9 @@ impl PropertySchema {
         self
     }
 
-    /// Makes `get_resource` in this property return `attribute` of the referenced resource, if that
-    /// resource has the attribute.
+    /// Changes how the template function `get_resource` is evaluated inside this property. If the
+    /// referenced resource has `attribute`, the function returns that attribute instead of the
+    /// resource's id.
     #[must_use]
     pub fn whole(mut self, attribute: &str) -> Self {
         self.whole = Some(attribute.to_owned());

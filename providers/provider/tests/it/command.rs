@@ -243,7 +243,8 @@ async fn interrupted_create_is_accepted_or_updated_if_present() {
     assert_eq!(fs::read_to_string(&object).unwrap(), "again\n");
     assert!(expect_present(read(&provider, &call, COMMAND, &made).await).as_aimed);
 
-    // A `read` that fails with any other exit code is inconclusive.
+    // Exit code 2 from the `read` script means neither "exists" nor "absent", so the probe must
+    // fail.
     let broken = values(json!({"create": "true", "read": "exit 2"}));
     let request = ReadRequest {
         type_name: COMMAND,
@@ -304,8 +305,8 @@ async fn unrecorded_lost_create_is_absent_only_if_host_bound() {
         probe(&provider, &call, COMMAND, aim).await,
         Observed::absent()
     );
-    // If the instance is not host-bound, the create may have run on another host. This host having
-    // no record of the command then does not prove that the object is absent.
+    // This host has no record of running the command. With `host_bound` unset, the command may have
+    // run on another host, so the probe can no longer conclude that the object is absent.
     call.ctx.host_bound = false;
     let failure = failed_probe(&provider, &call, COMMAND, aim).await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell);

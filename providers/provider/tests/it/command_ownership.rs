@@ -102,8 +102,9 @@ async fn failed_create_without_usable_read_reports_no_leftover() {
         ),
         "{blind}"
     );
-    // The failed create must also leave the existing directory alone if the `read` script always
-    // reports an object (`true`) or cannot tell (`exit 2`).
+    // Repeat the failing create with two unreliable `read` scripts: `true` always reports that the
+    // object exists, and `exit 2` always fails. In both cases, the provider must not delete the
+    // pre-existing directory.
     let yes = failure(json!({"read": "true"}), &host.call("2", 1)).await;
     let unclear = failure(json!({"read": "exit 2"}), &host.call("3", 1)).await;
     assert!(
@@ -142,7 +143,9 @@ async fn leftover_is_owned_only_if_read_reported_absent_before() {
     );
     assert!(!fs::exists(&path).unwrap());
 
-    // `ls` exits with 2 for a missing path, which counts as inconclusive.
+    // Use `ls` as the `read` script. `ls` exits with 2 for a missing path, and the provider treats
+    // that code as an error, not as "absent". The provider therefore cannot tell whether the
+    // directory existed before the create.
     let mut unsure = directory(&path, partial);
     unsure.insert("read".to_owned(), json!(format!("ls {path}")));
     let failure = create(&provider, &host.call("2", 3), COMMAND, &unsure)
@@ -195,8 +198,8 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
         matches!(absent, Observed::Absent { because: Some(_) }),
         "{absent:?}"
     );
-    // If the instance is not bound to this host, the create may have run on another host. The probe
-    // then cannot tell who created the directory.
+    // With `host_bound` unset, the create could have run on any host. This host's records then
+    // cannot show whether that create produced the directory, so the probe must fail.
     let mut elsewhere = host.call("2", 5);
     elsewhere.ctx.host_bound = false;
     let failure = failed_probe(&provider, &elsewhere, COMMAND, aim).await;
@@ -295,8 +298,8 @@ async fn successor_conflict_reports_predecessor_id() {
     let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
     let successor = host.call("2", 2);
     let applied = create(&provider, &successor, COMMAND, &wanted).await;
-    // The conflict must report the old instance's physical id. The state machine uses that id to
-    // find the instance that must be deleted first.
+    // The replacement conflicts with the old instance's directory. The conflict must include the
+    // old physical id, so that the state machine can find the old instance and delete it first.
     assert!(
         matches!(&applied, Ok(Applied::Conflict { physical_id, .. }) if *physical_id == made.physical_id),
         "{applied:?}"
@@ -346,8 +349,8 @@ async fn tainted_object_from_first_release_is_not_deleted() {
         Ok(Applied::Deleted)
     );
     assert!(is_untouched(&path));
-    // The same stored state from Anneal's first release does allow the delete if the instance is
-    // not tainted, because its create then succeeded.
+    // Delete again with the same stored state, but this time the instance is not tainted. Its
+    // create therefore succeeded and it owns the directory, so the directory must be removed.
     assert_eq!(
         delete(&provider, &host.call("1", 3), COMMAND, &left).await,
         Ok(Applied::Deleted)

@@ -295,8 +295,9 @@ async fn component_runs_for_the_actions_of_its_configs() {
     let published = &made.attributes["deployments"]["s-1"]["config"]["configs"];
     assert_eq!(published[0]["actions"], json!(["CREATE", "UPDATE"]));
 
-    // Suspend while the create is still waiting. The first signal completes the create and starts
-    // the `SUSPEND` run, which needs a signal of its own.
+    // Suspend the deployment while its create still waits for a signal from the server. Two signals
+    // are then needed: the first completes the create and starts the `SUSPEND` action, and the
+    // second completes that action.
     wanted.insert("suspended".to_owned(), true.into());
     let (call, mut signals) = (
         host.call("7", 20),

@@ -143,12 +143,13 @@ async fn lost_create_is_found_by_tag_and_safely_repeated() {
     );
 
     expect_done(create(&files, &host.call("1", 1), FILE, &wanted).await);
-    // The report was lost, so another engine probes with a higher fencing token.
+    // Pretend that the create's result never reached the cluster. Another engine, with a higher
+    // fencing token, then checks whether the file was created.
     let observed = expect_present(probe(&files, &host.call("1", 2), FILE, aim).await);
     assert!(observed.as_aimed, "{:?}", format_differences(&observed));
     assert_eq!(observed.made.physical_id, path);
-    // If the desired content has changed since the lost create, the probe finds the file but
-    // reports a difference.
+    // Change the desired content before the next probe. The probe must still find the file that the
+    // create wrote, and report that its content differs.
     let newer = values(json!({"path": path, "content": "v2"}));
     let aim = Aim::new(ActionKind::Create, Some(&newer));
     assert!(!expect_present(probe(&files, &host.call("1", 3), FILE, aim).await).as_aimed);
@@ -391,7 +392,8 @@ async fn lost_directory_create_is_found_by_probe() {
 async fn lost_create_is_found_without_known_properties() {
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("config");
-    // The inputs have changed since the lost create, so its properties are unknown.
+    // Probe without the properties of the interrupted create. This happens in practice when the
+    // resource's inputs have changed since the create.
     let aim = Aim::new(ActionKind::Create, None);
     assert_eq!(
         probe(&files, &host.call("1", 1), FILE, aim).await,

@@ -167,8 +167,8 @@ async fn command_leaks_no_secret_while_running_or_after_engine_loss() {
     );
     assert_no_plaintext_secret(&host);
 
-    // The next engine has the key, so it can read the record that the interrupted create left on
-    // this host.
+    // The interrupted create left the command's output on disk, encrypted. An engine that has the
+    // encryption key must still be able to read that output.
     let printed = crate::support::log_tail(&provider, &call, 1_000)
         .await
         .unwrap();
@@ -374,8 +374,8 @@ fn sha256(text: &str) -> String {
 async fn process_from_earlier_release_keeps_running_until_restart() {
     let mut host = Host::with_unique_cluster();
     let mut wanted = server(&host, "always");
-    // Remove the health check: the file it tests for survives a restart, so it would pass
-    // regardless of the new process.
+    // Remove the health check, which only tests that a file exists. The file survives a restart, so
+    // the check would not show that the new process is running.
     wanted.remove("health");
     start_as_first_release(&host, &host.call("1", 1), &wanted);
     eventually_async("the process is running", async || start_count(&host) == 1).await;

@@ -259,8 +259,9 @@ async fn lost_create_is_probed_by_resending_idempotency_key() {
         .await
         .unwrap();
 
-    // If the resent create is rejected, the probe is inconclusive: the rejection may be caused by
-    // the object that the lost create made.
+    // To learn whether an interrupted create succeeded, the probe sends the create request again. A
+    // rejection proves nothing, because the server may be rejecting a duplicate of the first
+    // request's object.
     for status in [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY] {
         api.lock().unwrap().fail_before = Some(status.into_response());
         let failure = failed_probe(&provider, &host.call("2", 4), HTTP, aim).await;
@@ -333,8 +334,8 @@ async fn lost_create_with_unknown_body_is_found_without_resending() {
     .await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
 
-    // Without `find`, probing would require resending the create with an incomplete body, so no
-    // request is sent.
+    // Without a `find` request, the only way to probe is to send the create again. Part of the body
+    // is unknown here, so the provider must give up without sending any request.
     wanted.remove("find");
     let calls = api.lock().unwrap().calls.len();
     let failure = failed_probe(
@@ -359,7 +360,8 @@ async fn unreported_create_is_recognized_by_the_tag_in_its_partial_body() {
     let mut wanted = object_properties(&url);
     wanted["find"]["path"] = "/things?tag=web".into();
     wanted["body"] = json!({"tag": "web", "owner": "{instance}", "peer": 1});
-    // A successful create leaves no record on the host.
+    // After a successful create, the provider keeps no local record of the call. The probe below
+    // must therefore recognize the object by its ownership tag.
     let created = create(&provider, &host.call("1", 1), HTTP, &wanted).await;
     created.unwrap();
 
@@ -395,8 +397,8 @@ async fn inconclusive_probe_never_reports_absent() {
         let failure = failed_probe(&provider, &call, HTTP, aim).await;
         assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
     }
-    // The search by ownership tag returns two objects, as it could if the server ignored the tag
-    // filter. The probe must not claim either object.
+    // Make the search by ownership tag return two objects, as a server that ignores the filter
+    // would. The probe cannot tell which object it created, so it must fail.
     let tagged = object_properties(&url);
     for id in ["1", "2"] {
         let object = json!({"id": id, "tag": "cluster-1"});
@@ -405,7 +407,8 @@ async fn inconclusive_probe_never_reports_absent() {
     let failure = failed_probe(&provider, &call, HTTP, aim(Some(&tagged))).await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
     assert!(failure.message.contains("2 objects"), "{failure}");
-    // An HTML response, such as a login page, is inconclusive.
+    // The server may respond with HTML, such as a login page. That response does not show whether
+    // the object exists, so the probe must fail with a transient error.
     api.lock().unwrap().fail_before = Some((StatusCode::OK, "<html>").into_response());
     let failure = failed_probe(&provider, &call, HTTP, aim(Some(&tagged))).await;
     assert_eq!(

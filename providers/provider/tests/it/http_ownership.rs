@@ -1,5 +1,6 @@
-//! Tests that `Anneal::Http` distinguishes foreign objects from the results of lost creates, and
-//! never replaces or deletes a foreign object.
+//! Tests that `Anneal::Http` never replaces or deletes an object that has another owner. The
+//! provider must distinguish such an object from an object that it created itself but received no
+//! response for.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -208,8 +209,9 @@ async fn put_does_not_overwrite_existing_object() {
         .unwrap()
         .objects
         .insert("/page".to_owned(), theirs.clone());
-    // The create must report the existing object as a conflict. Even if the `read` property is
-    // null, the provider detects the object by sending a `GET` to the path of the create.
+    // An object already exists at `/page`, so creating the resource must report a conflict. This
+    // also holds without a `read` request: the provider then checks the create request's path with
+    // a `GET`.
     for (token, more) in [json!({}), json!({"read": null})].into_iter().enumerate() {
         let call = host.call("1", token as u64 + 1);
         let applied = create(&provider, &call, HTTP, &page(&url, more))
@@ -243,8 +245,8 @@ async fn lost_put_is_found_only_by_the_host_that_sent_it() {
         expect_present(probe(&provider, &host.call("1", 2), HTTP, lost_create(&wanted)).await)
             .as_aimed
     );
-    // A probe from another host is inconclusive. Only the original host recorded that no object
-    // existed at the URL before the create.
+    // Before the create, the original host recorded locally that the URL was unused. Another host
+    // lacks that record, so it cannot tell whether this create produced the object.
     let elsewhere = Host::new();
     let failure = failed_probe(
         &provider,
@@ -321,9 +323,9 @@ async fn lost_create_claims_only_new_objects_with_its_name() {
     );
     let leftover: Vec<String> = site.lock().unwrap().objects.keys().cloned().collect();
     assert_eq!(leftover, ["/things/theirs"]);
-    // Another host does not know which objects existed before the create, so it cannot tell whether
-    // an object with the same name is ours. Its probe is inconclusive unless `idempotency_header`
-    // is set.
+    // Only the original host recorded which objects existed before the create. Another host cannot
+    // tell whether the create produced an object with this name. Its probe therefore fails, unless
+    // `idempotency_header` is set.
     let elsewhere = Host::new();
     let failure = failed_probe(
         &provider,
@@ -356,8 +358,9 @@ async fn resent_create_keeps_its_original_payload() {
     create(&provider, &host.call("1", 1), HTTP, &wanted)
         .await
         .unwrap_err();
-    // Another host does not know the original fencing token, so it resends a different payload. The
-    // server rejects the reused idempotency key, which reveals nothing about the object.
+    // Probe from another host, which resends the create. That host does not know the fencing token
+    // in the original body, so it sends a different body under the same idempotency key. The server
+    // rejects the mismatch, so the probe cannot tell whether the object exists.
     let elsewhere = Host::new();
     let failure = failed_probe(
         &provider,

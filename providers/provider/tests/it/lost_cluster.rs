@@ -1,5 +1,6 @@
-//! Tests that a new cluster adopts the objects of a lost cluster. Objects without an ownership tag
-//! are identified by location.
+//! Tests recovery after a cluster and its state are lost: a new cluster must adopt the objects that
+//! the old cluster created. Objects without an ownership tag are identified by their location, such
+//! as a path.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,7 +20,8 @@ fn companion() -> Companion {
     }
 }
 
-/// Returns a call from another cluster for the same resource on the same host.
+/// Like `Host::call`, but the provider call appears to come from a different cluster. Only the
+/// instance id differs.
 fn foreign_cluster_call(host: &Host, instance: &str) -> Call {
     let mut call = host.call(instance, 1);
     call.ctx.instance_id = format!("lost{}", call.ctx.instance_id);
@@ -92,8 +94,9 @@ async fn command_object_is_adopted_through_its_read_script() {
     let deleted = delete(&provider, &call, COMMAND, &made).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
     assert!(!Path::new(&path).exists());
-    // A `read` script that always succeeds does not prove that an object exists. No leftover object
-    // is reported, so the new cluster would create the resource again.
+    // A `read` script that always succeeds does not prove that an object exists. The search for
+    // objects of the previous cluster must therefore find nothing, and the new cluster creates the
+    // resource again.
     let blind = values(json!({"create": "true", "read": "true"}));
     assert_eq!(
         find_leftover(&provider, &call, COMMAND, &blind).await,
@@ -151,8 +154,9 @@ async fn leftover_process_is_restarted_under_new_cluster() {
         Ok(None)
     );
 
-    // If a lost cluster left two processes for the resource, the search fails and asks the user to
-    // choose with `--import`.
+    // Simulate a previous cluster that left two processes running for the same resource. The
+    // provider cannot tell which process to adopt, so it must fail and ask the user to choose with
+    // `--import`.
     let again = ["8", "9"].map(|instance| foreign_cluster_call(&host, instance));
     let mut all = vec![(&call, made), (&ours, own), (&other, others)];
     for call in &again {

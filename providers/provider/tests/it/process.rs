@@ -219,7 +219,8 @@ async fn environment_change_restarts_process_but_stop_timeout_does_not() {
     })
     .await;
 
-    // A probe detects that a lost update was not applied.
+    // Simulate an update that was interrupted before it had any effect. The probe must report that
+    // the process still runs with the old settings.
     let newer = wanted("again", 2.0);
     let aim = Aim::new(ActionKind::Update, Some(&newer));
     let observed = expect_present(probe(&provider, &host.call("changes-1", 2), PROCESS, aim).await);
@@ -312,9 +313,9 @@ async fn create_completes_when_health_check_passes() {
     })
     .await;
 
-    // The test serves the health endpoint itself, so the supervised process does not own the port.
-    // A success is then attributed to the process only if the check failed earlier, so let the
-    // check fail first.
+    // The test serves the health endpoint, so the port does not belong to the supervised process.
+    // In that situation, the provider trusts a passing check only after seeing the check fail. Let
+    // the check fail first.
     let wanted = health(json!({"http": url, "timeout_seconds": 3600}));
     let before = polls.load(Ordering::SeqCst);
     let becomes_healthy = async {
@@ -344,8 +345,9 @@ async fn create_completes_when_health_check_passes() {
         json!({"tcp": format!("localhost:{port}")}),
         json!({"command": "true"}),
     ] {
-        // These checks already pass before the process starts, so they count only after the process
-        // has stayed up for `timeout_seconds`. Keep that wait short.
+        // These health checks pass even before the process starts, so passing proves nothing. The
+        // provider then waits until the process has stayed up for `timeout_seconds`. Keep that wait
+        // short.
         probe["timeout_seconds"] = json!(1);
         let call = host.call("health-2", 1);
         let made = expect_done(create(&provider, &call, PROCESS, &health(probe)).await);
@@ -399,8 +401,8 @@ async fn killing_supervisor_kills_its_process() {
         !is_running(&pid(&made))
     })
     .await;
-    // Poll instead of reading once. The supervised process can die before the kernel has released
-    // all resources of the killed supervisor.
+    // The process has exited, but the kernel may still be cleaning up its killed supervisor. A
+    // single read could be too early, so poll.
     eventually_async("the process is reported as absent", async || {
         let observed = read(&provider, &call, PROCESS, &made).await;
         matches!(observed, Observed::Absent { .. })
@@ -422,8 +424,8 @@ async fn process_is_not_started_after_lease_expiry() {
         (FailureClass::Aborted, FailureEffect::NothingDone)
     );
 
-    // If the lease expires during the health check, the outcome is unknown and a later probe finds
-    // the process.
+    // Let the engine's lease expire after the process has started, while the health check is still
+    // failing. The create must report an unknown outcome, and a later probe must find the process.
     let _cleanup = ProcessCleanup { host: &host };
     let waiting = values(json!({"command": ["sleep", "1000"], "health": {"command": "false"}}));
     retry_with_longer_timeouts(async |time_scale| {

@@ -149,9 +149,9 @@ async fn script_check_counts_only_after_old_process_exits() {
     let wanted = servers.properties("new", servers.script());
     let creating = create(&servers.provider, &call, PROCESS, &wanted);
     let handover = async {
-        // The old process still serves the port, so the health check passes both before and after
-        // the new process starts. Wait for several such checks, none of which may complete the
-        // create.
+        // The old process still listens on the port and responds to the new process's health
+        // checks. Those responses must not make the new process count as ready. Let several checks
+        // pass to verify this.
         eventually_async("the check has run repeatedly", async || {
             servers.check_count() > 5
         })

@@ -105,7 +105,8 @@ async fn exit_of_process_or_supervisor_is_reported_immediately() {
 
     kill(&made[0].attributes["pid"]);
     notifications.until_notified(&calls[0]).await;
-    // A killed supervisor cannot record the exit, but the exit must still be reported.
+    // Kill the supervisor, which normally records the exit of its process. The watcher must report
+    // the exit even without that record.
     kill(&supervisor(&host, &made[1]));
     notifications.until_notified(&calls[1]).await;
     assert!(!is_running(&made[1].attributes["pid"].to_string()));

@@ -117,7 +117,8 @@ async fn condition_waits_for_count_and_fails_on_failure_signal() {
         .await
         .unwrap_err();
     assert_eq!(failed.message, "Signalled as failed: no disk");
-    // A retry counts earlier success signals and ignores earlier failure signals.
+    // Retry the failed wait condition. Success signals from before the retry still count, but the
+    // old failure signal must not fail the retry.
     let later = host.call("1", 20);
     let retried = update(&provider, &later, CONDITION, &made, &wanted).await;
     let Ok(Applied::Waits { made: retried, .. }) = retried else {

@@ -79,7 +79,9 @@ impl Connection {
         session.map_err(|_| format!("cannot connect to {target} within {limit}: {last_error}"))
     }
 
-    /// The bastion inherits the port and the credentials of the target, but not the host key.
+    /// Returns the SSH settings of the target host, or of the bastion (jump host) if `is_bastion`
+    /// is set. The bastion's port and credentials default to those of the target. Its host key does
+    /// not.
     fn endpoint(&self, is_bastion: bool) -> Result<Endpoint, String> {
         let prefix = if is_bastion { "bastion_" } else { "" };
         let pick = |bastion: &str, target: &str| match is_bastion {
@@ -107,8 +109,8 @@ impl Connection {
                 .map_err(|_| format!("`{prefix}private_key` is not an unencrypted private key"))?,
             host_key: (host_key.transpose())
                 .map_err(|_| format!("`{prefix}host_key` is not an OpenSSH public key"))?,
-            // The SSH agent holds the member's own keys, so a namespace may use the agent only if
-            // it inherits the member's environment.
+            // The SSH agent holds the keys of the user that runs Anneal. Deny those keys to a
+            // namespace that is isolated from that user's environment.
             use_agent: self.agent.unwrap_or(true) && Sandbox::current().inherits_environment(),
         })
     }

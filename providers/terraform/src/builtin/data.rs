@@ -33,8 +33,8 @@ pub(super) static SCHEMA: LazyLock<Arc<Schema>> = LazyLock::new(|| {
 });
 static STATE_TYPE: LazyLock<Type> = LazyLock::new(|| SCHEMA.block.implied_type());
 
-/// The decoded state of a `terraform_data` object, and the stored record that says whether the
-/// object is tainted.
+/// A `terraform_data` object. `state` holds the decoded attributes. `record` is the stored form,
+/// which includes whether the object is tainted.
 struct DataObject {
     state: Value,
     record: StoredObject,
@@ -129,9 +129,8 @@ pub(super) fn plan(request: PlanRequest<'_>) -> Result<PlannedAction, Failure> {
 
 /// Creates a `terraform_data` object.
 ///
-/// The id is derived from the idempotency key instead of being random. Provisioners may already
-/// have used the id when the result of a create is lost, so the probe that follows must compute the
-/// same id.
+/// The id is derived from the idempotency key, so repeating an interrupted create yields the same
+/// id. This matters because provisioners may already have used the id.
 pub(super) fn create(ctx: &CallContext, properties: &Values) -> Result<ObjectState, Failure> {
     let hex = digest([NAME.as_bytes(), ctx.idempotency_key.as_bytes()]);
     let uuid = [0..8, 8..12, 12..16, 16..20, 20..32].map(|group| &hex[group]);
@@ -169,7 +168,9 @@ pub(super) fn read(ctx: &CallContext, prior: Prior<'_>) -> Result<Observed, Fail
     })))
 }
 
-/// Implements `ignore_changes`, using the stored `input` and `triggers_replace` as the object's
+/// Implements `ignore_changes` for `terraform_data`.
+///
+/// The type has no remote object to read, so the stored `input` and `triggers_replace` serve as the
 /// actual values. These values differ from the last applied properties only after an import.
 pub(super) fn accept(request: AcceptRequest<'_>) -> Result<Option<Accepted>, Failure> {
     let Some(object) = DataObject::load(request.prior)? else {

@@ -209,9 +209,11 @@ impl Search {
         Some(&locked.hashes).filter(|hashes| locked.version == *version && !hashes.is_empty())
     }
 
-    /// Returns `true` if the lock file allows a package. `contents` is the `h1:` hash of the
-    /// package's files. If the lock file lists hashes for `version`, they must include that hash or
-    /// the `zh:` hash of an archive that the package was unpacked from.
+    /// Returns `true` if the lock file allows the package whose files have the `h1:` hash
+    /// `contents`.
+    ///
+    /// If the lock file lists no hashes for `version`, any package is allowed. Otherwise the list
+    /// must contain either `contents` or the `zh:` hash of the package's original zip archive.
     fn is_allowed(&self, version: &Version, contents: &str) -> bool {
         self.locked_hashes(version).is_none_or(|hashes| {
             let archives = || {

@@ -213,8 +213,8 @@ async fn find_or_download(
 /// Downloads the selected provider executable from another member, or else from a registry or
 /// mirror.
 ///
-/// If the caller found a local build with the right version but the wrong digest, `other` describes
-/// that mismatch. If no download is available, `other` is returned instead of a "not found" error.
+/// `other` is the error to return if no source has the provider, in place of a generic "not found".
+/// The caller sets `other` if a local build has the right version but the wrong digest.
 async fn download_selected(
     places: &ProviderSources,
     chosen: &SelectedProvider,
@@ -236,15 +236,15 @@ async fn download_selected(
         Ok(None) => other.unwrap_or_else(|| not_found_error(places, &request, &servers)),
         Err(error) => error,
     };
-    // No server supplied the provider. If the earlier download from other members failed with an
-    // error, report that error instead of the servers' error: a member that has the provider may be
-    // reachable again soon.
+    // Neither another cluster member nor a registry or mirror supplied the provider. If contacting
+    // the members failed, prefer that error: a member that has the provider may be reachable again
+    // soon.
     from_peers?;
     Err(peers.annotate_missing(chosen, error))
 }
 
-/// Returns the newest matching local version, to offer to other members. Damaged packages are
-/// skipped.
+/// Returns the newest version of the provider on this host that satisfies `constraint`. Used to
+/// offer the provider to other cluster members. Damaged packages are skipped.
 ///
 /// # Errors
 ///
@@ -296,8 +296,10 @@ pub(super) fn exact_request(chosen: &SelectedProvider) -> InstallRequest {
     }
 }
 
-/// Searches the local directories for the selected executable. The inner error, if `Some`, explains
-/// why a local package of the same version was rejected.
+/// Searches the local directories for the executable of `chosen`.
+///
+/// Returns `Ok(Err(None))` if no package of that version exists. Returns `Ok(Err(Some(reason)))` if
+/// a package exists but was rejected.
 async fn find_local(
     places: &ProviderSources,
     chosen: &SelectedProvider,

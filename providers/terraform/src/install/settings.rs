@@ -178,7 +178,8 @@ impl Settings {
                         let url = url(service)?;
                         self.services.providers.insert(host_name(host)?, url);
                     }
-                    // An unusable module URL must not prevent the installation of providers.
+                    // Ignore an invalid module registry URL. Returning an error would also block
+                    // the installation of providers, which does not use this URL.
                     MODULES_SERVICE => {
                         let entry = host_name(host).ok().zip(url(service).ok());
                         self.services.modules.extend(entry);

@@ -28,8 +28,8 @@ fn blocks(nested: &NestedBlock, value: &Value) -> Value {
     }
 }
 
-/// Returns a placeholder for unknown blocks. The real count is unknown, so a single block with
-/// unknown attributes represents a whole list or set.
+/// Returns a placeholder for nested blocks whose value is not known yet. The number of blocks is
+/// unknown too, so a list or set gets a single block in which every attribute is unknown.
 fn unknown(nested: &NestedBlock) -> Value {
     let attributes = nested.block.attributes.iter();
     let attributes = attributes.map(|(name, it)| (&**name, Value::unknown(it.implied_type())));

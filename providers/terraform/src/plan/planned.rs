@@ -172,8 +172,8 @@ impl Violations<'_> {
         match nested.nesting {
             Nesting::List => self.list(at, of, step),
             Nesting::Map => self.map(at, of, step),
-            // Set elements cannot be paired with their configuration, so only check that none of
-            // them is unknown.
+            // Set elements have no index or key, so a planned block cannot be matched to its
+            // configured block. Only check that no planned block is unknown.
             Nesting::Set => {
                 if planned.items().iter().any(Value::is_unknown) {
                     self.report(at, "the plan contains an unknown block");

@@ -53,9 +53,10 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
         };
     };
     if config.is_null() {
-        // An unset computed attribute normally keeps its prior value. But if that value has
-        // non-computed parts, the user once configured the attribute and has now removed it. In
-        // that case, drop the whole value.
+        // The configuration leaves this attribute unset. A computed attribute then normally keeps
+        // its prior value. However, the prior value may have nested attributes that only a user can
+        // set. That means that the user has removed the attribute from the configuration, so drop
+        // the whole value.
         let was_configured = schema.optional && has_configured_values(*nesting, attributes, prior);
         let keeps_prior = schema.computed && !was_configured;
         return if keeps_prior {

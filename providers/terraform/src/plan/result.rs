@@ -96,8 +96,11 @@ fn item_type(of: &Type, position: usize) -> &Type {
     }
 }
 
-/// Returns `true` if every planned element matches an actual element and vice versa. The actual set
-/// may be smaller, because unknown elements can turn out to be equal.
+/// Returns `true` if a set in the provider's result is consistent with the planned set. Every
+/// planned element must match an actual element, and vice versa.
+///
+/// The actual set may be smaller: two elements that were unknown in the plan can resolve to the
+/// same value.
 fn is_set_as_planned(of: &Type, planned: &[Value], actual: &[Value]) -> bool {
     let fits = |planned: &Value, actual: &Value| {
         if planned.is_wholly_known() {

@@ -43,12 +43,11 @@ fn many(nesting: Nesting, of: Members<'_>, value: &Value) -> Value {
     }
 }
 
-/// Converts `value` to the type that would be inferred without a schema: lists and sets become
-/// tuples, maps become objects, and nulls become untyped. Parts that `declared` leaves dynamic keep
-/// their types.
+/// Converts `value` to the type that would be inferred without a schema. Lists and sets become
+/// tuples, maps become objects, and nulls become untyped. Where `declared` allows any type, the
+/// value is unchanged.
 ///
-/// A stored state uses this form for the type of each collection whose objects have dynamic
-/// attributes.
+/// Used when storing a collection of objects that have dynamically typed attributes.
 fn with_inferred_type(value: &Value, declared: &Type) -> Value {
     let part = |ty: Option<&Type>, value: &Value| {
         with_inferred_type(value, ty.or(declared.element()).unwrap_or(&Type::Dynamic))

@@ -14,12 +14,14 @@ use crate::value::{Type, Value, ValueExt as _, list_of};
 pub(crate) struct FailedUpdate<'a> {
     /// The prior state that was sent to the provider.
     pub(crate) prior: &'a Value,
-    /// The planned state, or `None` if it was lost with the engine that ran the update.
+    /// The state that the provider planned for the update. `None` if the engine died during the
+    /// update, so that the plan is no longer available.
     pub(crate) planned: Option<&'a Value>,
     /// The state that the provider returned along with the error.
     pub(crate) returned: &'a Value,
-    /// Set if an earlier update failed too. Holds the two states that the object may have had since
-    /// then, as `[state if that update had no effect, state if it succeeded]`.
+    /// Set if an earlier update failed too, so that the object's state was already uncertain. The
+    /// first value assumes that the earlier update had no effect. The second assumes that it
+    /// succeeded.
     pub(crate) earlier: Option<[&'a Value; 2]>,
 }
 
@@ -48,8 +50,8 @@ impl FailedUpdate<'_> {
         distinct(Value::object(state), Value::object(unconfirmed))
     }
 
-    /// Returns `true` if the failed update was meant to change the attribute `name`, and the
-    /// returned state shows a change. That change may not have reached the remote object.
+    /// Returns `true` if the provider reports a planned change to the attribute `name` as done,
+    /// although the update failed. Such a change may not have reached the remote object.
     ///
     /// Always `false` for the id and for values that the provider generated during the call, which
     /// can be trusted.
@@ -76,12 +78,14 @@ impl FailedUpdate<'_> {
     }
 }
 
-/// Recomputes the unconfirmed state, which assumes that a failed update took effect, after a
-/// refresh.
+/// Recomputes the unconfirmed state after a refresh.
 ///
-/// `before` and `refreshed` are `[state, unconfirmed state]` pairs. An attribute stays in doubt
-/// only if its two values differ in both pairs. Returns `None` if no attribute is in doubt any
-/// more.
+/// A failed update leaves two candidate states: the stored state assumes that the update had no
+/// effect, and the unconfirmed state assumes that it succeeded. `before` and `refreshed` each hold
+/// both candidates, in that order.
+///
+/// An attribute remains uncertain only if the candidates disagree both before and after the
+/// refresh. Returns `None` if no attribute remains uncertain.
 pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> Option<Value> {
     let mut unconfirmed = refreshed[0].entries().clone();
     for (name, value) in &mut unconfirmed {
@@ -94,10 +98,12 @@ pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> 
 
 /// Builds the prior state from which to plan the retry of a failed update.
 ///
-/// `state` assumes that the update had no effect, and `unconfirmed` assumes that the update
-/// succeeded. A provider writes only values that differ from the prior state. So wherever `state`
-/// already equals `planned`, the result takes the value from `unconfirmed`, to make the provider
-/// write uncertain values again.
+/// After the failure, the object may be in either of two states. `state` assumes that the update
+/// had no effect, and `unconfirmed` assumes that the update succeeded.
+///
+/// The retry must write every uncertain value, but a provider writes only values that differ from
+/// the prior state. So wherever `state` already equals `planned`, the result uses the value from
+/// `unconfirmed`.
 pub(crate) fn prior_for_retry(
     of: &Type,
     state: &Value,

@@ -37,8 +37,8 @@ pub(crate) struct PluginTypes {
     program: Arc<InstalledPlugin>,
     schemas: Vec<TypeSchema>,
     types: Vec<Arc<Schema>>,
-    /// The sandbox in which the plugin `program` was loaded. The plugin's cached validation results
-    /// apply to this sandbox.
+    /// The sandbox (Unix user and environment) in which `program` was loaded. The validation
+    /// results that `program` caches are valid for this sandbox.
     sandbox: Sandbox,
     connection: ReusedConnection<Client>,
 }

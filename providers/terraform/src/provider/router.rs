@@ -42,8 +42,9 @@ impl Router {
         let provider = self.route(&ctx.config);
         let cause = match LostProvisioning::find(self.provisioners.as_ref(), ctx, aim).await? {
             LostProvisioning::Complete => return provider.look(ctx, request).await,
-            // A built-in type has no external object and no provisioner has run, so the lost create
-            // had no effect. Report the object as absent, so that the engine repeats the create.
+            // The interrupted create had no effect: built-in types create nothing externally, and
+            // no provisioner has started. Report the object as absent, so that the engine repeats
+            // the create.
             LostProvisioning::NotStarted if is_builtin(&ctx.config) => {
                 return Ok(Observed::absent());
             }
@@ -52,9 +53,9 @@ impl Router {
             }
             LostProvisioning::Failed(cause) => cause,
         };
-        // The probe of a built-in type such as `terraform_data` rebuilds the object from the
-        // properties of the create. If those properties are no longer known, pass an empty map, so
-        // that the probe still returns an object to mark as tainted.
+        // The probe must return an object, so that the object can be marked as tainted. A built-in
+        // type such as `terraform_data` builds that object from the create's properties. If those
+        // properties are no longer known, pass an empty map instead.
         let none = Values::new();
         let fallback = is_builtin(&ctx.config).then_some(&none);
         let aim = Some(Aim {
@@ -79,15 +80,15 @@ impl Provider for Router {
         _properties: &Values,
         _unknown: &[PropertyPath],
     ) -> Vec<Diagnostic> {
-        // Properties are validated by `offline::PluginTypes` instead, which has loaded the schemas
-        // of the types that the template uses.
+        // Report no errors here. Validation needs the plugin's schemas, so `offline::PluginTypes`,
+        // which loads them, validates the properties instead.
         Vec::new()
     }
 
     fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        // Treat objects as moved only if both configurations set the region, project or account,
-        // and the values differ. If only one configuration sets such a key, `resolve_target`
-        // decides later by reading the object.
+        // The location has definitely changed only if both configurations set the region, project
+        // or account, to different values. If only one of them sets such a key, assume no change
+        // here. `resolve_target` later reads the object to find out.
         !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
     }
 

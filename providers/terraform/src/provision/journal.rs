@@ -25,8 +25,9 @@ pub(super) enum Progress {
     Failed(String),
 }
 
-/// Returns the path of the call's progress file, relative to the host directory. An encrypted file
-/// can be decrypted only with the path for which it was written.
+/// Returns the path of the file that records the progress of this call's provisioners, relative to
+/// the host directory. The path is also an input to the file's encryption, so a file cannot be
+/// decrypted under another path.
 fn relative_path(ctx: &CallContext) -> String {
     format!("{DIRECTORY}/{}", ctx.idempotency_key)
 }
@@ -69,8 +70,8 @@ pub(super) async fn read(ctx: &CallContext) -> Result<Option<Progress>, Failure>
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(None),
         stored => stored.map_err(|error| failure(ctx, &error))?,
     };
-    // The file exists, so a provisioner has started. If the file cannot be decrypted or parsed,
-    // fall back to `Progress::Started`.
+    // The progress file exists, which alone proves that a provisioner has started. So report
+    // `Progress::Started` even if the file cannot be decrypted or parsed.
     let plain = ctx.seals.unseal(relative.as_bytes(), stored).ok();
     let progress = plain.and_then(|plain| serde_json::from_slice(&plain).ok());
     Ok(Some(progress.unwrap_or(Progress::Started)))

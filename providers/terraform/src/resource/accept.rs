@@ -60,9 +60,11 @@ impl Resource<'_> {
         }))
     }
 
-    /// Returns the names of the top-level attributes that have drifted from `applied`, the last
-    /// applied properties. Drift is found by planning those properties against the object. Returns
-    /// `None` if planning fails.
+    /// Returns the names of the top-level attributes that have drifted, or `None` if planning
+    /// fails.
+    ///
+    /// Asks the provider to plan an update back to `applied`, the last applied properties. Every
+    /// attribute that this plan would change has drifted.
     async fn drifted_attributes(
         &self,
         object: &ExistingObject,

@@ -22,9 +22,9 @@ impl Resource<'_> {
         object.map_err(|reason| self.refused(&reason))
     }
 
-    /// Returns `true` if this provider configuration definitely reaches the stored object, and not
-    /// an unrelated object with the same name. Either a globally unique attribute or all stored
-    /// values must match.
+    /// Reads the stored object with this provider configuration, and returns `true` if the result
+    /// is definitely the same object. An unrelated object could have the same name, so either a
+    /// globally unique attribute or all stored values must match.
     pub(crate) async fn reaches_stored_object(
         &self,
         stored: &StoredObject,
@@ -36,15 +36,16 @@ impl Resource<'_> {
         };
         let is_set = |name| known.part(name).as_str().is_some_and(|it| !it.is_empty());
         let mut changes = differences(&self.schema.block, &known, &found.state).into_iter();
-        // The object is the same if it has a globally unique attribute, which `verify_same_object`
-        // has compared. Otherwise all stored values must match. Stored nulls are exempt, because
-        // the first read after a create fills in many of them.
+        // Decide whether the provider found the stored object or a different object. A globally
+        // unique attribute settles this, and `verify_same_object` has already compared such
+        // attributes. Without such an attribute, require all stored values to match. Ignore stored
+        // nulls, because the first read after a create fills in many of them.
         Ok(UNIQUE_ATTRIBUTES.into_iter().any(is_set) || changes.all(|(_, was, _)| was.is_null()))
     }
 
-    /// Returns `true` if reading the object through this provider configuration and through `other`
-    /// gives the same values. Unlike a comparison with the stored state, this check is not affected
-    /// by drift.
+    /// Reads the object twice, with the provider configurations of `self` and of `other`, and
+    /// returns `true` if the values match. Both reads are fresh, so drift from the stored state
+    /// does not affect the result.
     pub(crate) async fn reads_same_object(
         &self,
         other: &Resource<'_>,

@@ -28,9 +28,11 @@ impl Resource<'_> {
         }
     }
 
-    /// Keeps an automatic retry from replacing an object. Fails if an earlier failure left a
-    /// `ReplaceGuard` on the object, and neither the configuration nor the provider has changed
-    /// since.
+    /// Returns an error if the object must not be replaced automatically.
+    ///
+    /// An earlier failure may have stored a `ReplaceGuard` with the object, to keep retries from
+    /// deleting and recreating it. The guard applies until the configuration or the provider
+    /// changes.
     pub(crate) fn check_replaceable(
         &self,
         object: &ExistingObject,
@@ -51,8 +53,8 @@ impl Resource<'_> {
 
     fn request_digest(&self, config: &Value) -> String {
         let program = &self.session.program.executable.digest;
-        // For a Terraform configuration, leave write-only values out of the digest. They may differ
-        // at every attempt, and must not be stored even in hashed form.
+        // For a resource declared in HCL, exclude write-only values, such as passwords, from the
+        // digest. Those values may differ on every attempt, and must not be stored even as a hash.
         let config = match self.is_hcl {
             true => &storable(&self.schema.block, config),
             false => config,

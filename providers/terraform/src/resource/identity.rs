@@ -27,8 +27,8 @@ impl Resource<'_> {
         if stored.identity.is_empty() {
             return Ok(None);
         }
-        // Drop the identity if the provider is too old to know its schema version. Such a provider
-        // locates the object by its state instead.
+        // The stored identity may have a newer schema version than this provider supports. Omit the
+        // identity in that case. The provider then locates the object from its state.
         let (schema, version) = (
             self.session.identities.get(self.type_name),
             stored.identity_schema_version,

@@ -10,8 +10,9 @@ use crate::typed::configuration;
 use crate::value::{Value, ValueExt as _};
 use crate::wire::ListResourceRequest;
 
-/// Maximum number of objects to list, because a provider may read each of them. If there are more,
-/// the operator must resolve the lost create.
+/// Maximum number of objects to list when searching for the result of an interrupted create. The
+/// limit exists because a provider may read every listed object. Beyond the limit, the operator
+/// must state whether the object exists.
 const LIST_LIMIT: u16 = 2_000;
 
 impl Resource<'_> {
@@ -31,8 +32,8 @@ impl Resource<'_> {
         let (Some(schema), Some(name)) = (schema, name_of(config)) else {
             return Ok(None);
         };
-        // Build a list request without a filter. Give up if the type requires a filter, such as a
-        // parent object.
+        // Request all objects of the type, using an empty filter. Some types require a filter
+        // argument, such as a parent object. Those types cannot be searched by listing.
         let Ok(no_filter) = configuration(&schema.block, &Values::new(), &[]) else {
             return Ok(None);
         };

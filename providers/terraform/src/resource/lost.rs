@@ -1,7 +1,8 @@
-//! Determines the outcome of a call whose engine was lost.
+//! Determines the outcome of a provider call after the engine that made the call has died.
 //!
-//! The supervisor outlives the engine and stores the response on its host. If that response is
-//! unavailable, the object is searched for by the identity or name in its configuration.
+//! The plugin runs under a separate supervisor process, which survives the engine and stores the
+//! response on disk. If that response is unavailable, this module searches for the object by its
+//! configured identity or name.
 
 use std::collections::BTreeMap;
 
@@ -32,8 +33,8 @@ enum SearchResult {
 }
 
 impl Resource<'_> {
-    /// Returns the object that a lost create produced, or `None` if no object was created. `wanted`
-    /// holds the properties of the create, if known.
+    /// Recovers the result of a create whose response was lost. Returns the created object, or
+    /// `None` if no object was created. `wanted` holds the requested properties, if known.
     ///
     /// # Errors
     ///
@@ -49,9 +50,10 @@ impl Resource<'_> {
         let response = match outcome {
             Outcome::Answered(Ok(response)) => response,
             Outcome::Answered(Err(CallError::Gone { begun: false, .. })) => return Ok(None),
-            // This host ran the create but has no usable response, so the operator must state
-            // whether the object exists. Do not search by name, which could find another owner's
-            // object. That search is reserved for when the host that ran the create is unavailable.
+            // The create ran on this host, but produced no usable response. Report that the outcome
+            // cannot be determined. Do not search by name here, because that could find another
+            // owner's object. The search is used only when the probe is not tied to the host that
+            // ran the create.
             Outcome::Answered(Err(error)) if ctx.host_bound => {
                 let message = format!("{}: {error}", self.provider());
                 return Err(Failure::cannot_tell(message));
@@ -82,8 +84,9 @@ impl Resource<'_> {
         }
         let config = wanted.and_then(|wanted| self.config(wanted, &[]).ok());
         let config = config.filter(|_| !has_failed);
-        // The result of the create must be checked against its plan, but that plan was not stored.
-        // Plan the create again; the plugin protocol requires plans to be repeatable.
+        // The provider's result must be checked against the plan, but the plan was lost with the
+        // engine. Request the plan again. The plugin protocol requires the same input to produce
+        // the same plan.
         let planned = match &config {
             Some(config) => self.plan(None, config.clone()).await.ok(),
             None => None,
@@ -101,17 +104,21 @@ impl Resource<'_> {
         }))
     }
 
-    /// Waits until the lost call with the idempotency key `key` has finished. Returns the realm
-    /// (region, project or account) that the call targeted, or `None` if this host did not record
-    /// the realm.
+    /// Returns the realm (region, project or account) targeted by an earlier call whose result was
+    /// lost. `key` is the call's idempotency key.
+    ///
+    /// Waits for the call to finish first. Returns `None` if this host did not record the realm.
     pub(crate) async fn lost_realm(&self, key: &str) -> Result<Option<String>, Failure> {
         self.wait_for_lost_call(key).await?;
         let realm = self.session.client.realm_of(key).await;
         realm.map_err(|error| self.call_failure(&error))
     }
 
-    /// Finds an object for which only the id is stored. This happens when an engine reports a
-    /// result after its assignment has ended. Returns `None` if the object does not exist.
+    /// Finds an object for which only the id is stored. Returns `None` if the object does not
+    /// exist.
+    ///
+    /// If an engine reports a result too late, after its assignment has ended, the cluster stores
+    /// only the id from that result.
     pub(crate) async fn find_reported(&self, id: &str) -> Result<Option<ExistingObject>, Failure> {
         let cannot_tell = |reason: &str| {
             let message = format!("{}: {reason}", self.provider());
@@ -130,8 +137,9 @@ impl Resource<'_> {
         })
     }
 
-    /// Waits for a call that outlived its engine to finish, and returns its response if one is
-    /// stored on this host.
+    /// A plugin call keeps running even if the engine that started it dies. Waits for the call with
+    /// the idempotency key `key` to finish, and returns its response if this host has stored the
+    /// response.
     pub(crate) async fn wait_for_lost_call(
         &self,
         key: &str,
@@ -143,11 +151,12 @@ impl Resource<'_> {
         })
     }
 
-    /// Returns the id of an object that a lost cluster created for these properties.
+    /// Searches for an object that a previous cluster created before its state was lost, and
+    /// returns the object's id.
     ///
-    /// Objects of provider plugins have no ownership tag, so an object matches only if it has the
-    /// declared identity and agrees with the declared properties. If none matches, the engine
-    /// proceeds with a create, which the cloud rejects if the name is taken.
+    /// Objects of provider plugins have no ownership tag. An object therefore matches only if its
+    /// identity and its properties agree with `wanted`. Without a match, the engine creates a new
+    /// object, which the cloud rejects if the name is taken.
     pub(crate) async fn find_leftover(&self, wanted: &Values) -> Result<Option<String>, Failure> {
         // Skip the search if the properties do not form a valid configuration. This can happen
         // during a preview, when required properties may still be unknown.
@@ -162,8 +171,9 @@ impl Resource<'_> {
         Ok(object.state.part(ID).as_str().map(str::to_owned))
     }
 
-    /// Searches for the object of a create with an unknown outcome. `why` explains why the outcome
-    /// is unknown, for the error message.
+    /// Searches for the object that an interrupted create may have produced. If the search is
+    /// inconclusive, the error message includes `reason`, which explains why the create's outcome
+    /// is unknown.
     async fn search_lost_create(
         &self,
         wanted: Option<&Values>,
@@ -178,9 +188,9 @@ impl Resource<'_> {
         };
         let config = self.config(wanted, &[])?;
         let mut search = self.search(wanted, config.clone()).await?;
-        // If the direct search was inconclusive or denied, list all objects of the type and look
-        // for a match. If listing finds no match either, the operator must state whether the object
-        // exists.
+        // If the lookup by identity or name gave no clear result or was denied, list all objects of
+        // the type and look for a match. If that fails too, the operator must state whether the
+        // object exists.
         if matches!(
             search,
             SearchResult::Inconclusive(_) | SearchResult::Denied(_)
@@ -237,9 +247,10 @@ impl Resource<'_> {
         self.check_declared(object, wanted, config).await
     }
 
-    /// Accepts a found object only if it agrees with the declared properties, because an object
-    /// with the same name may have another owner. Null attributes are ignored, since some values
-    /// cannot be read back.
+    /// Checks that an object found by a search matches the declared properties `wanted`. A matching
+    /// name is not enough, because the object may have another owner.
+    ///
+    /// Attributes that are null on the object are ignored, since some values cannot be read back.
     async fn check_declared(
         &self,
         object: ExistingObject,

@@ -54,8 +54,10 @@ impl Resource<'_> {
         })
     }
 
-    /// Reports an object and how it differs from `properties`. If `properties` is `None`, the only
-    /// possible difference is a changed realm (region, project or account).
+    /// Builds the engine's view of `object`, including any drift from the desired `properties`.
+    ///
+    /// A change of the provider's region, project or account is always reported as a difference,
+    /// even if `properties` is `None`.
     pub(crate) async fn observe(
         &self,
         mut object: ExistingObject,

@@ -49,10 +49,10 @@ impl Resource<'_> {
             (None, Some(error)) if object.state.is_null() => {
                 return Err(provider_failure(self.provider(), error));
             }
-            // The create returned no error, but its result is inconsistent. An ordinary failure
-            // would make the engine delete the object and retry. Report an unknown outcome so that
-            // the engine probes instead. `lost_create` then records the object and blocks its
-            // automatic replacement.
+            // The provider reported a successful create, but returned an inconsistent state. Do not
+            // report an ordinary failure, because the engine would delete the object and retry. An
+            // unknown outcome makes the engine probe instead. The probe (`lost_create`) records the
+            // object and blocks its automatic replacement.
             (None, None) => return Err(Failure::unknown_outcome(class, message)),
             (None, Some(_)) => object.is_tainted = true,
             (Some(before), _) if object.state.is_null() => {
@@ -126,8 +126,8 @@ impl Resource<'_> {
     }
 }
 
-/// Marks a failure as having occurred after the provider made its change, so that the engine probes
-/// the object.
+/// Marks the outcome of `failure` as unknown. Used for errors that occur after the provider has
+/// changed the object, so that the engine reads the object's actual state.
 fn after_effect(failure: Failure) -> Failure {
     Failure {
         verdict: FailureEffect::Unknown,

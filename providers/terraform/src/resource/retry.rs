@@ -36,9 +36,10 @@ impl Resource<'_> {
                 unconfirmed: still_unconfirmed(before, [&found.state, &other.state]),
                 ..found
             }),
-            // The object was read twice, using its states from before and after the failed update.
-            // The update may have changed an attribute by which the provider locates the object, so
-            // use whichever read found the object.
+            // The object was read twice: with its state from before the failed update, and with the
+            // state that the update would have produced. At most one read found the object, so use
+            // that result. This can happen if the update changes an attribute by which the provider
+            // locates the object.
             (found, other) => found.or(other),
         })
     }
@@ -63,9 +64,9 @@ impl Resource<'_> {
         }
         let config = planned.config.clone();
         let retry = self.plan_from(&prior, Some(object), config).await?;
-        // `retry` also rewrites the values that a failed update may or may not have applied. If
-        // rewriting them would force a replacement, use the original plan: an uncertain value does
-        // not justify replacing the object.
+        // Prefer the `retry` plan, which also rewrites the values that a failed update left
+        // uncertain. Fall back to the original plan if `retry` requires a replacement. Mere
+        // uncertainty does not justify replacing the object.
         Ok(if retry.requires_replace.is_empty() {
             retry
         } else {
@@ -73,8 +74,11 @@ impl Resource<'_> {
         })
     }
 
-    /// Returns the stored object, updated with the response to an update whose engine died. That
-    /// response may hold the only copy of a new id or a generated secret.
+    /// Recovers the result of an update after the engine died during the call.
+    ///
+    /// The plugin finished the update and produced `response`. This method merges that response
+    /// into the stored object, because the response may hold the only copy of a new id or a
+    /// generated secret.
     pub(crate) async fn after_lost_update(
         &self,
         stored: &StoredObject,
@@ -84,9 +88,9 @@ impl Resource<'_> {
     ) -> Result<ExistingObject, Failure> {
         let before = self.load_stored(stored).await?;
         let state = self.read_wire(response.new_state.as_ref()).ok();
-        // Ignore the response if the provider's schema version has changed since the object was
-        // stored. The lost update could have run under either version, so its state cannot be
-        // decoded reliably.
+        // If the provider's schema version has changed since the object was stored, the interrupted
+        // update may have used either version. Its response cannot be decoded reliably, so ignore
+        // the response.
         let is_same_schema = stored.schema_version == self.schema.version;
         let Some(returned) = state.filter(|it| is_same_schema && !it.is_null()) else {
             return Ok(before);

@@ -27,14 +27,15 @@ impl ActivityCounter {
         ActivityGuard(self.0.clone())
     }
 
-    /// Waits until the count is zero.
+    /// Waits until the supervisor is no longer in use, that is, until every `ActivityGuard` has
+    /// been dropped.
     pub(super) async fn idle(&self) {
         // The result can be ignored: `wait_for` fails only after all senders are dropped, and
         // `self` holds a sender.
         let _ = self.0.subscribe().wait_for(|active| *active == 0).await;
     }
 
-    /// Waits until the count has stayed at zero for the given duration.
+    /// Waits until the supervisor has had no connections and no running calls for `duration`.
     pub(super) async fn idle_for(&self, duration: Duration) {
         let mut count = self.0.subscribe();
         loop {

@@ -24,7 +24,8 @@ pub(super) struct CallFiles {
     dir: PathBuf,
     /// The bytes that mark a call file as claimed by this supervisor. The same for every call.
     claim: Vec<u8>,
-    /// A file that contains `claim`. A call is claimed by creating a hard link to this file.
+    /// A file that contains the bytes of `claim`. To record that it runs a call, the supervisor
+    /// creates the call's file as a hard link to this file.
     claim_path: PathBuf,
     claim_written: OnceCell<()>,
     directory_flush: GroupCommit,
@@ -104,9 +105,11 @@ struct GroupCommit {
 }
 
 impl GroupCommit {
-    /// Waits until a flush has covered the caller's earlier write. Skips `flush` if another
-    /// writer's flush starts after this call and succeeds. A flush that was already running does
-    /// not count, because it may have missed the write.
+    /// Waits until the caller's preceding write is durable.
+    ///
+    /// Any successful flush that starts after this call is sufficient, so `flush` is skipped if
+    /// another writer performs one. A flush that was already running does not count, because it may
+    /// have missed the write.
     async fn run(&self, flush: impl Future<Output = io::Result<()>>) -> io::Result<()> {
         let started_before = self.started.load(Ordering::SeqCst);
         let mut completed = self.completed.lock().await;

@@ -27,9 +27,10 @@ use super::serve::unavailable_status;
 use crate::connection::call;
 use crate::digest::digest;
 
-/// The first byte of the file that records an apply call. This tag marks a call that has no
-/// response yet, and is followed by the name of its supervisor. The other two tags precede a
-/// plaintext and an encrypted response.
+/// Each apply call is recorded in a file whose first byte is one of these three tags. `CLAIM_TAG`
+/// means that the call has no response yet, and is followed by the name of the supervisor that runs
+/// the call. `PLAINTEXT_TAG` and `SEALED_TAG` are followed by a plaintext and an encrypted
+/// response.
 const CLAIM_TAG: u8 = b'k';
 const PLAINTEXT_TAG: u8 = b'o';
 const SEALED_TAG: u8 = b's';
@@ -57,9 +58,10 @@ pub(super) struct CallStore {
     dir: PathBuf,
     files: CallFiles,
     write_key: Mutex<Option<WriteKey>>,
-    /// The progress of the apply calls that this supervisor runs, keyed by the name of the file
-    /// that records each call. An entry is added before that file is created, and removed once the
-    /// response is on disk.
+    /// The progress of the apply calls that this supervisor is running.
+    ///
+    /// Each call also has a file on disk, whose name is the key in this map. An entry is added
+    /// before the file is created, and removed once the response is on disk.
     local_calls: Mutex<HashMap<String, watch::Receiver<CallProgress>>>,
 }
 
@@ -98,9 +100,9 @@ pub(crate) fn remove_unneeded(host_dir: &Path, is_needed: &dyn Fn(&str) -> bool)
             continue;
         }
         let stored = fs::read(entry.path()).unwrap_or_default();
-        // Keep the file if the call is still running, that is, if the file names a supervisor that
-        // still holds its lock. That supervisor has yet to write the response. A later cleanup
-        // removes the file.
+        // While a call runs, its file holds the name of the supervisor that runs the call. If that
+        // supervisor still holds its lock, the supervisor is alive and has yet to write the
+        // response. Leave such a file for a later cleanup.
         let runs = stored.strip_prefix(&[CLAIM_TAG]).is_some_and(|name| {
             let supervisor = supervisor.sibling(&String::from_utf8_lossy(name));
             HostLock::is_held(&supervisor.lock()).unwrap_or(true)
@@ -211,8 +213,9 @@ impl CallStore {
                     None => {}
                 }
             }
-            // No supervisor is running the call. Read the call's file again before reporting the
-            // call as lost, because the call may have finished since the first read.
+            // No supervisor is running the call, so either the call was lost or it has just
+            // finished. Read the call's file again, and report a loss only if the file is
+            // unchanged.
             if self.local_calls(&name).is_none() && self.stored(&name)? == Some(stored) {
                 return Ok(outcome_response(State::Answered, lost_call_record()));
             }

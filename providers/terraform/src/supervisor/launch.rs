@@ -63,8 +63,9 @@ pub(crate) fn supervisor_main(arguments: &[OsString]) -> ExitCode {
     // Detach from the engine's session. Ignore the error, which occurs only if this process already
     // leads a process group or session.
     let _ = setsid();
-    // Use a single thread, because the plugin's parent-death signal fires when the spawning thread
-    // exits.
+    // The kernel must kill the plugin when this supervisor exits. However, Linux sends the
+    // parent-death signal as soon as the spawning thread exits. A single-threaded runtime makes
+    // that thread live as long as the process.
     let runtime = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build();

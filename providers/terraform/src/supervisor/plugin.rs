@@ -25,11 +25,13 @@ use crate::wire::{
 /// fluke. The failures need not be consecutive, because many calls succeed without using the
 /// credentials.
 pub(super) const AUTH_FAILURES_MAX: u32 = 2;
-/// Maximum number of replaced processes that may still be finishing calls. Each can use hundreds of
-/// MiB, so further restarts are postponed at this limit.
+/// After a plugin restart, the old process keeps running until its calls finish. This is the
+/// maximum number of such old processes. Each can use hundreds of MiB, so further restarts are
+/// postponed at this limit.
 pub(super) const RETIRING_MAX: usize = 3;
 
-/// Limits on how long a plugin process receives new calls.
+/// The minimum and maximum time that a plugin process serves calls before a new process replaces
+/// it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Lifetime {
     /// The minimum time between restarts of a plugin. Authentication failures trigger restarts, so
@@ -42,8 +44,8 @@ pub struct Lifetime {
 impl Default for Lifetime {
     fn default() -> Self {
         Self {
-            // The engine retries a failing action for 15 s. A shorter minimum lets the plugin
-            // restart, and pick up renewed credentials, before those retries run out.
+            // The engine gives up on a failing action after 15 s of retries. Allow a restart sooner
+            // than that, so that a retry can reach a new process with renewed credentials.
             min: Duration::from_secs(5),
             // A restart makes the plugin reread its credentials. 15 minutes is the shortest
             // lifetime of the temporary credentials that AWS STS issues.
@@ -136,9 +138,9 @@ impl PluginGuard {
 
 fn is_auth_failure(path: &str, response: Bytes) -> bool {
     let diagnostics = match path.rsplit('/').next().unwrap_or_default() {
-        // Treat any error from configuring the provider as an authentication failure, because such
-        // failures trigger a plugin restart. The running process may have cached the error, so
-        // retrying on that process may never succeed.
+        // The plugin may cache a configuration error, so a retry in the same process may never
+        // succeed. Count every such error as an authentication failure, because those failures
+        // restart the plugin.
         "Configure" | "ConfigureProvider" => {
             let response = DiagnosticsResponse::decode(response);
             return response.is_ok_and(|it| error_summary(&it.diagnostics).is_some());

@@ -34,8 +34,9 @@ pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> 
             Some(user.gid),
         )?;
         let file = File::open(executable)?;
-        // Switch users now instead of leaving that to `Command`. Switching clears the parent-death
-        // signal, so it must happen before that signal is set.
+        // Switching users clears the parent-death signal, which kills the plugin when its
+        // supervisor exits. `Command` would switch only after that signal has been set, so switch
+        // here instead.
         let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
         set_thread_groups(&[])?;
         set_thread_res_gid(gid, gid, gid)?;

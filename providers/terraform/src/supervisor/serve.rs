@@ -227,8 +227,9 @@ impl Supervisor {
     /// Forwards a read-only call, and retries up to `AUTH_FAILURES_MAX` times if authentication
     /// fails.
     ///
-    /// That many failures restart the plugin, and the new process rereads the credentials. A
-    /// preview therefore succeeds as soon as the credentials have been renewed.
+    /// The plugin is restarted after that many failures, so the last retry reaches a new process
+    /// that has reread the credentials. A preview therefore succeeds as soon as the credentials
+    /// have been renewed.
     async fn query(&self, path: &str, request: Bytes) -> Result<Bytes, Status> {
         let mut retries = AUTH_FAILURES_MAX;
         loop {
@@ -347,8 +348,9 @@ impl Supervisor {
                 Status::invalid_argument(format!("cannot parse the encryption key: {error}"))
             })?),
         };
-        // Store the sandbox settings if the request has valid ones. Ignoring invalid settings is
-        // safe: a plugin that must be sandboxed is not started until the settings are known.
+        // Store the request's sandbox settings, or ignore them if they cannot be parsed. This
+        // cannot cause a plugin to run unsandboxed: a plugin that needs a sandbox does not start
+        // until valid settings arrive.
         if let Ok(sandbox) = serde_json::from_slice(&request.sandbox) {
             self.sandbox.get_or_init(|| sandbox);
         }

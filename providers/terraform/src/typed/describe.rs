@@ -32,8 +32,8 @@ pub fn type_schema(name: &str, schema: &Schema, is_data_source: bool) -> TypeSch
         .map(|(about, secret)| if secret { about.secret() } else { about })
         .collect();
     described.reference = Reference::Attribute(ID.to_owned());
-    // Declare that the provider cannot find the object of a create whose result was lost. The
-    // plugin protocol has no general way to search for an object without its id.
+    // If the response to a create is lost, the object's id is unknown. The plugin protocol has no
+    // general way to find an object without its id, so do not advertise that capability.
     described.capabilities.finds = When::Never;
     if is_data_source {
         described.capabilities.derived_id = true;
@@ -88,9 +88,8 @@ fn blocks(name: &str, nested: &NestedBlock) -> PropertySchema {
     property
 }
 
-/// Returns `true` if a property contains secrets, but its `nested` schema does not list the
-/// individual keys. The secret keys then cannot be marked, so the whole property must be marked as
-/// secret.
+/// Returns `true` if a whole property must be marked as secret because it contains a secret. This
+/// is necessary when the `nested` schema lists no keys that could be marked individually.
 fn hides_keys(nested: Option<&Nested>, has_secrets: bool) -> bool {
     has_secrets && matches!(nested, None | Some(Nested::EachOf(_)))
 }

@@ -1,4 +1,5 @@
-//! Restores the types of dynamically typed values, which JSON cannot express.
+//! Restores the Terraform type of a JSON value whose schema allows any type. JSON alone is
+//! ambiguous: for example, an array could be a list, a set or a tuple.
 
 use anneal_hcl_value::json::decode_type;
 use anneal_provider::{PropertyPath, Step};
@@ -21,9 +22,11 @@ impl ConfigBuilder<'_> {
         of.clone()
     }
 
-    /// Converts a value for a dynamically typed attribute, using the type that the configuration
-    /// `recorded`. If part of the value does not fit that type, its type is inferred from the JSON.
-    /// This can happen when `ignore_changes` has kept part of an older value.
+    /// Converts the value of an attribute whose schema allows any type. `recorded` is the type that
+    /// the value had in the Terraform configuration.
+    ///
+    /// Part of the value may not fit that type, for example if `ignore_changes` has kept older
+    /// data. The type of that part is inferred from the JSON.
     pub(super) fn convert_dynamic(
         &self,
         path: &PropertyPath,

@@ -34,9 +34,9 @@ pub(crate) fn map_of<K: Into<Name>>(declared: &Type, entries: Vec<(K, Value)>) -
 
 /// Chooses the element type of a collection, normally the schema's type `declared`.
 ///
-/// If `declared` is wholly or partly dynamic and all elements have the same type, returns that type
-/// instead. Templates may also mix types in a dynamic collection. The type then stays dynamic, and
-/// each element is encoded with its own type.
+/// If `declared` contains `dynamic` (any type) and all elements have the same type, returns the
+/// type of the elements. A template may also mix types, as in `[1, "a"]`. The element type then
+/// stays dynamic, and each element is encoded with its own type.
 fn element_type<'v>(declared: &Type, elements: impl Iterator<Item = &'v Value>) -> Type {
     let mut types = elements.map(Value::ty);
     match types.next() {

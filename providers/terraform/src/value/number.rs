@@ -69,8 +69,10 @@ fn with_point(digits: &str, point: i64) -> Option<String> {
     })
 }
 
-/// Compares numbers by value. Numbers of different precision are equal if their text is equal,
-/// because the text is all that is sent and stored.
+/// Compares numbers by value.
+///
+/// The same decimal, such as 0.1, can be held at two binary precisions and then differ slightly.
+/// Such numbers count as equal, because only the decimal text is sent and stored.
 pub(super) fn compare(one: &Number, other: &Number) -> Ordering {
     let order = one.cmp(other);
     let may_be_rounded = || one.to_i64().is_none() && one.to_f64() == other.to_f64();
@@ -93,8 +95,9 @@ pub(super) fn from_float(float: f64) -> Option<String> {
 pub(super) fn exact_float(canonical: &str) -> Option<f64> {
     let (_, fraction) = canonical.split_once('.')?;
     let float: f64 = canonical.parse().ok()?;
-    // A float with n binary places has exactly n decimal places. So the conversion is exact if the
-    // float has at most `places` binary places, and prints as the original text.
+    // A float with n binary digits after the point has exactly n decimal digits after the point. So
+    // first check that the float has at most `places` binary digits there, which means that
+    // printing it involves no rounding. Then compare the printed text with the original.
     let places = fraction.len();
     let shifted = float * 2_f64.powi(i32::try_from(places).ok()?);
     (shifted.fract() == 0.0 && format!("{float:.places$}") == canonical).then_some(float)

@@ -13,8 +13,8 @@ use super::encode::{done, write_number};
 pub(super) const EXTENSION: i8 = 12;
 /// Maximum size of a payload that providers accept.
 const PAYLOAD_MAX_BYTES: usize = 1024;
-/// Maximum length of the known prefix that is sent with an unknown string. Longer prefixes are
-/// shortened.
+/// A string that is unknown during planning can have a known prefix, such as `https://`. This is
+/// the maximum length of that prefix when sent to a provider. Longer prefixes are shortened.
 const PREFIX_MAX_BYTES: usize = 255;
 
 const IS_NULL: u8 = 1;

@@ -1,5 +1,7 @@
-//! Starts a validated action. Records the assignment, the intended effect with its idempotency key,
-//! and the dependencies that the instance holds while the action runs.
+//! Starts an action whose assignment to an engine has been validated.
+//!
+//! Records the engine, the change that the provider call will attempt, and the call's idempotency
+//! key. Also records which other instances the instance depends on while the action runs.
 
 use crate::command::AssignItem;
 use crate::context::ApplyContext;
@@ -135,8 +137,8 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(id).row;
         let definition = row.definition;
         let first_delete = !row.delete_begun;
-        // In a delete-before-create replacement, detach the remaining dependents from the old
-        // instance.
+        // If the instance is deleted before its replacement is created, some dependents may still
+        // exist. Remove their recorded dependency on this instance.
         let detached = match deletes_before_create(self.state, id) {
             true => self.detach_requirers(id),
             false => Box::default(),
@@ -176,8 +178,8 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Replacing, message);
     }
 
-    /// Emits an event that explains why the instance is deleted while other instances still depend
-    /// on it.
+    /// Emits an event that explains why an instance is deleted before its dependents. `detached`
+    /// lists those dependents. Does nothing if the list is empty.
     fn emit_delete_before_create(&mut self, id: InstanceId, detached: &[InstanceId]) {
         let Some(first) = detached.first() else {
             return;
@@ -222,9 +224,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the `EffectRow` that describes what a new provider call is meant to do to the
-    /// object. A retry of the same change reuses the existing row, and thus the same idempotency
-    /// key.
+    /// Returns the record of the change that a new provider call will attempt.
+    ///
+    /// A retry of the same change reuses the existing record, so the provider receives the same
+    /// idempotency key.
     fn effect_for_attempt(
         &self,
         id: InstanceId,
@@ -263,8 +266,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the engine's host if the call can outlive the engine. If the engine is lost, only
-    /// that host can determine the call's result.
+    /// Returns the host to record for a provider call, or `None` unless `outlives_engine` is set.
+    ///
+    /// Such a call keeps running if its engine dies, and its result is then available only on that
+    /// host.
     fn call_host(&self, item: &AssignItem, outlives_engine: bool) -> Option<Text> {
         let engine = self.state.engines.get(&item.engine.member);
         let engine = engine.filter(|_| outlives_engine);

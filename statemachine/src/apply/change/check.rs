@@ -53,8 +53,8 @@ impl ApplyContext<'_> {
         if to > row.revision {
             return Err(Rejection::RevisionNotFound(to));
         }
-        // A manual rollback to revision 0 removes every resource, so it must pass the same checks
-        // as deleting the stack.
+        // Revision 0 is the empty stack, so rolling back to it removes every resource. If a user
+        // requested the rollback, apply the same checks as for deleting the stack.
         match to == Revision::default() && failed.is_none() {
             true => self.check_delete(id),
             false => Ok(()),
@@ -63,8 +63,9 @@ impl ApplyContext<'_> {
 
     /// Validates a change and returns the stack's resource counts after the change.
     ///
-    /// References cannot be validated while an earlier change is still queued. In that case, a
-    /// resource with a dangling reference waits and reports the missing dependency.
+    /// The check for references to missing resources is skipped while an earlier change is still
+    /// queued. A resource with such a reference is then accepted, but waits and reports the missing
+    /// dependency.
     pub(crate) fn check_difference(
         &self,
         id: StackId,

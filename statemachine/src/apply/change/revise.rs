@@ -100,9 +100,11 @@ impl ApplyContext<'_> {
         revision
     }
 
-    /// Stores the record needed to undo `revision`. Also increments the reference counts of the
-    /// previous parameters and template head (the template without its resources), so that a
-    /// rollback can restore them.
+    /// Stores the record needed to undo `revision`.
+    ///
+    /// The record refers to the previous parameters and template head (the template without its
+    /// resources). Their reference counts are incremented, so that they remain available for a
+    /// rollback.
     fn record_revision(&mut self, id: StackId, revision: Revision, row: RevisionRow) {
         for blob in [row.head, row.parameters].into_iter().flatten() {
             self.hold_blob(blob);
@@ -140,7 +142,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Re-evaluates drifted resources, because the new options may change the drift policy.
+    /// Queues the stack's drifted resources for re-evaluation. Called when the stack's options
+    /// change, because those options decide whether drift is repaired.
     fn wake_drifted(&mut self, id: StackId) {
         let drifted: Vec<_> = self.state.stack(id).drifted.iter().copied().collect();
         for instance in drifted {

@@ -31,15 +31,17 @@ impl ApplyContext<'_> {
         let unhealthy = done.unhealthy;
         let remark = done.remark.clone();
         let signal_wait = done.signal_wait;
-        // An imported object may not match the definition. For an import, the fingerprint is
-        // therefore left empty below, which forces an update.
+        // An imported object may differ from the resource's definition, so an update must follow.
+        // To force that update, the code below stores no fingerprint (digest of the applied inputs)
+        // for an import.
         let is_import = assignment.action == Action::Create && self.is_importing(id);
         let is_import_by_id = is_import && self.is_importing_by_id(id);
         let is_quiet = self.is_unchanged_reread(id, assignment, &done);
         let now_s = self.wall_s();
         let realm = self.realm_of(id, assignment.definition);
-        // When a create waits for signals, a later update call processes them. That call only
-        // finishes the create, so it must not set the object's update time.
+        // A create can wait for external signals, which are delivered to the provider in an update
+        // call. Such a call is still part of the create, so it must not set the object's update
+        // time.
         let wait = self.state.instance(id).row.signal_wait.as_deref();
         let continues_create = self.state.has(Feature::LifecycleDeployments)
             && wait.is_some_and(|wait| {
@@ -88,8 +90,8 @@ impl ApplyContext<'_> {
             if !is_quiet {
                 self.emit_instance(id, kind, message);
             }
-            // An import does not finish the resource's change, because an update must still bring
-            // the object in line with the definition.
+            // An imported object may differ from the resource's definition, so an update follows
+            // the import. The resource's change is not finished until that update has run.
             if !is_import {
                 self.finish_action(id, assignment.token.0);
             }
@@ -99,7 +101,8 @@ impl ApplyContext<'_> {
         self.clear_retry_state(RetrySubject::Instance(id));
     }
 
-    /// Handles a delete that is not complete until a signal arrives.
+    /// Handles a provider's report that a delete has started but must wait for an external signal.
+    /// Stores the reported attributes and starts the wait.
     pub(super) fn on_delete_waits(
         &mut self,
         id: InstanceId,
@@ -114,7 +117,8 @@ impl ApplyContext<'_> {
         self.await_delete_signal(id, assignment, done.signal_wait.unwrap_or_default());
     }
 
-    /// Returns whether the action only reread a read-only resource and found the same values.
+    /// Returns whether the action was an update of a read-only resource, such as a data source,
+    /// that returned the values already stored.
     fn is_unchanged_reread(
         &self,
         id: InstanceId,
@@ -132,11 +136,11 @@ impl ApplyContext<'_> {
             && done.values.iter().all(is_same)
     }
 
-    /// Handles a reported physical id that another instance already holds. Returns `true` if the
-    /// rest of the report must be ignored.
+    /// Checks whether the physical id reported for instance `id` already belongs to another
+    /// instance. Returns `true` if the rest of the report must be ignored.
     ///
-    /// An instance that loses the conflict is forgotten, so that the other instance's object is not
-    /// deleted.
+    /// The instance that loses the conflict is removed from the state without a delete call.
+    /// Deleting it would destroy the other instance's object.
     pub(super) fn handle_id_conflict(
         &mut self,
         id: InstanceId,
@@ -168,12 +172,13 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Handles a report in which instance `id` claims a name that is already the physical id of
-    /// `holder`. Returns `true` if the real owner cannot be determined yet.
+    /// Resolves a conflict for a type whose physical id is a name, such as a path. The provider
+    /// reported an object for instance `id`, but instance `holder` is recorded with the same name.
+    /// Returns `true` if the real owner cannot be determined yet.
     ///
-    /// Only one object can have the name, and the provider reported the object because it carries
-    /// the key of `id`. If `holder` has been idle since before the action started, its object must
-    /// be gone, so `holder` is removed. Otherwise `id` becomes `Unknown` and is probed again.
+    /// Only one object can have the name, and the reported object carries the key of `id`. If
+    /// `holder` has been idle since before the action started, its object must be gone, so `holder`
+    /// is removed. Otherwise `id` becomes `Unknown` and is probed again.
     fn handle_name_conflict(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
         let row = &self.state.instance(holder).row;
         if row.in_flight().is_none() && row.last_change < token.0 {
@@ -186,8 +191,9 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Unknown, message);
         self.edit(id, |row| {
             row.assignment = None;
-            // Leave `seen_present` unchanged, because the object may belong to `holder`. Without
-            // that flag, a probe that finds no object is not immediately taken as proof of absence.
+            // Do not set `seen_present`, because the reported object may belong to `holder`. With
+            // that flag set, a single probe that finds no object would count as proof that this
+            // instance has none.
             row.observed = ObservedState::Unknown;
             row.had_lost_call = true;
             if let Some(effect) = &mut row.effect {
@@ -228,8 +234,8 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Returns the wall time in seconds since the Unix epoch, or 0 if the feature level does not
-    /// store object timestamps.
+    /// Returns the timestamp to store with an object, in seconds since the Unix epoch. Returns 0
+    /// until the cluster has enabled `Feature::StackActionHistory`.
     fn wall_s(&self) -> u32 {
         match self.state.has(Feature::StackActionHistory) {
             true => u32::try_from(self.stamp.wall_ms / 1000).unwrap_or(u32::MAX),

@@ -9,12 +9,12 @@ use crate::row::{Action, AssignmentRow, ObservedState};
 use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
 
-/// How long an aborted provider call may still take effect, in milliseconds, because its requests
-/// may be in transit.
+/// How long a provider call may still take effect after being aborted, in milliseconds. Requests
+/// that the call has sent may still be in transit.
 ///
 /// The period starts when the engine aborts the call or loses its lease, regardless of the call's
-/// own deadline. A provider whose effects appear later declares the extra delay as lag in its
-/// schema.
+/// own deadline. A provider whose changes take longer to become visible declares the extra delay as
+/// `lag` in its schema.
 const ABORTED_CALL_GRACE_MS: u64 = 2_500;
 
 impl ApplyContext<'_> {
@@ -56,9 +56,9 @@ impl ApplyContext<'_> {
     /// Taints an instance whose create failed partway. If the physical id is unknown, a probe or an
     /// operator must find the object.
     ///
-    /// `id_reported` says whether this failure included an id. If not, any stored id came from an
-    /// earlier attempt and may name a different object, so the id is cleared. An id that is a name,
-    /// such as a path, is kept.
+    /// `id_reported` is `true` if the provider returned an id with this failure. Otherwise the
+    /// stored id is cleared, because it comes from an earlier attempt and may identify a different
+    /// object. Types that use a name as their id, such as a file path, keep the stored id.
     fn taint(&mut self, id: InstanceId, id_reported: bool) {
         if !id_reported && !self.state.instance(id).row.traits.id_is_name {
             self.replace_physical_id(id, None);
@@ -79,8 +79,9 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Handles a failure that may have had an effect. The instance becomes `Unknown` and the
-    /// attempt counts as failed.
+    /// Handles a provider call that failed but may still have changed the object. The instance's
+    /// state becomes `Unknown`. The attempt counts as a failure if it targeted the current desired
+    /// state.
     fn on_uncertain_failure(
         &mut self,
         id: InstanceId,
@@ -139,7 +140,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Counts a failed create or update against the resource.
+    /// Adds a failed create or update to the retry state of the resource `owner`.
     fn count_apply_failure(&mut self, owner: ResourceId, failure: FailedAttempt) {
         self.count_failure(RetrySubject::Resource(owner), failure);
     }
@@ -161,8 +162,10 @@ impl ApplyContext<'_> {
             || target == desired_fingerprint(self.state, row.resource)
     }
 
-    /// Records the physical id from a failure, unless another instance holds the id or the instance
-    /// already has a confirmed id.
+    /// Stores the physical id that a provider returned along with a failure.
+    ///
+    /// Does nothing if another instance has that id, or if this instance already has an id whose
+    /// object is known to exist.
     fn record_failure_id(&mut self, id: InstanceId, physical_id: Option<&Text>) {
         let is_unconfirmed =
             self.state.instance(id).row.physical_id.is_none() || self.unconfirmed_id(id).is_some();
@@ -174,8 +177,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the state time after which calls that are already aborted or declined can no longer
-    /// take effect.
+    /// Returns the current state machine time plus a grace period. A provider call that has been
+    /// aborted or declined may still take effect until this deadline, but not later.
     pub(crate) fn late_effect_deadline_ms(&self) -> u64 {
         self.stamp.state_ms.saturating_add(ABORTED_CALL_GRACE_MS)
     }
@@ -220,9 +223,11 @@ impl ApplyContext<'_> {
         self.record_target_fingerprint(id);
     }
 
-    /// Stores the fingerprint that the instance would have if its interrupted create or update had
-    /// succeeded. Must be called before the instance's dependencies change, because the fingerprint
-    /// includes their values.
+    /// Stores the fingerprint (a digest of the inputs) that an interrupted create or update was
+    /// trying to apply.
+    ///
+    /// The inputs include values from the instance's dependencies, so call this method before those
+    /// dependencies change.
     fn record_target_fingerprint(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let Some(effect) = row

@@ -1,5 +1,8 @@
-//! Handles reports with a stale fencing token. Only the physical id in such a report is used, so
-//! that no object is leaked.
+//! Handles action results that arrive after the engine's assignment has ended, as shown by a stale
+//! fencing token.
+//!
+//! The action may still have created an object. The reported physical id is recorded so that the
+//! object does not leak, and the rest of the result is ignored.
 
 use crate::command::{ActionResult, IdScope};
 use crate::context::ApplyContext;
@@ -52,8 +55,8 @@ impl ApplyContext<'_> {
         ReportOutcome::IdKept
     }
 
-    /// Returns an `EffectRow` for a create with an unknown outcome. The call is known to have
-    /// ended, so its deadline is the current time.
+    /// Returns the record of a create call that has ended with an unknown outcome. The call cannot
+    /// make further changes, so `not_after_ms` is the current time.
     fn in_doubt_effect(&self, definition: Digest) -> Box<EffectRow> {
         Box::new(EffectRow {
             key: self.index,
@@ -67,9 +70,10 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Tracks a duplicate object that was created for the instance `beside`. The duplicate gets an
-    /// obsolete instance of its own (an *orphan*), so that it is deleted. `confirmed` says whether
-    /// the duplicate is known to exist.
+    /// Schedules the deletion of a duplicate object that was created for the instance `beside`.
+    ///
+    /// The duplicate is tracked by a new instance, called an *orphan*, which no resource needs.
+    /// `confirmed` is `true` if the duplicate is known to exist.
     pub(super) fn add_orphan(&mut self, beside: InstanceId, physical_id: Text, confirmed: bool) {
         let id = self.next_instance();
         let row = &self.state.instance(beside).row;
@@ -88,9 +92,11 @@ impl ApplyContext<'_> {
         self.add_instance(id, orphan);
     }
 
-    /// Sets an instance's physical id. An earlier attempt may have left a different, unconfirmed
-    /// id, whose object may exist too. That id moves to a new orphan instance, so that the object
-    /// is probed and deleted instead of leaked.
+    /// Sets an instance's physical id.
+    ///
+    /// An earlier attempt may have reported a different id without confirming that its object
+    /// exists. Overwriting that id could leak the object. The old id therefore moves to a new
+    /// "orphan" instance, whose object is looked up and deleted.
     pub(crate) fn replace_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let unconfirmed = self.unconfirmed_id(id).cloned();
         let type_name = self.type_name_of(id);
@@ -109,8 +115,9 @@ impl ApplyContext<'_> {
     /// Returns the instance's physical id if a provider reported the id but never confirmed that
     /// the object exists.
     ///
-    /// Always returns `None` for an orphan (an instance that tracks a stray object). An orphan is
-    /// probed by id, so if the probe returns a different id, no object has the old id.
+    /// Always returns `None` for an orphan, which is an instance that tracks a stray object. The
+    /// provider looks up an orphan by its id. If that lookup returns a different id, the old id is
+    /// known to be unused.
     pub(super) fn unconfirmed_id(&self, id: InstanceId) -> Option<&Text> {
         let row = &self.state.instance(id).row;
         let unconfirmed = row.physical_id.as_ref();
@@ -191,9 +198,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the stack in which to track an orphan, an object that a late report revealed. If the
-    /// stack was deleted, it is recreated under the same id in the deleting state. Its name stays
-    /// available to other stacks.
+    /// An engine has reported an object for an instance that was already removed. Returns the stack
+    /// in which to track that object until it is deleted.
+    ///
+    /// If the stack itself is gone, it is recreated under the same id and marked as deleting. The
+    /// recreated stack does not reserve its name.
     fn stack_for_orphan(&mut self, tombstone: &TombstoneRow) -> StackId {
         let id = tombstone.stack;
         if !self.state.stacks.contains_key(&id) {
@@ -236,8 +245,9 @@ fn confirms_existence(result: &ActionResult) -> bool {
     matches!(result, ActionResult::Done(_) | ActionResult::Probed(_))
 }
 
-/// Builds the row for an orphan: an object discovered through a late report. An orphan is always
-/// obsolete, and is `Unknown` until probed.
+/// Builds the row for an orphan: an instance that tracks an object which an engine reported after
+/// its assignment had ended. No resource needs the object, so it will be deleted. Its state is
+/// `Unknown` until a probe has read it.
 fn orphan_row(
     resource: ResourceId,
     origin: InstanceId,

@@ -1,5 +1,8 @@
-//! Handles probe results. An instance leaves the `Unknown` state only through a probe, a late
-//! report or an operator's `resolve`.
+//! Handles the results of probes. A probe reads an object to learn whether an interrupted provider
+//! call took effect.
+//!
+//! Until then, the instance is `Unknown`. Only two other events end that state: the interrupted
+//! call's result arrives late, or an operator runs `resolve`.
 
 use crate::command::{ProbeResult, ReportedObject};
 use crate::context::ApplyContext;
@@ -46,21 +49,24 @@ impl ApplyContext<'_> {
             if let Some(effect) = &mut row.effect {
                 effect.seen_absent = true;
                 if fences {
-                    // The provider has seen the probe's fencing token and now rejects the
-                    // interrupted call, so that call's deadline is effectively now. A change that
-                    // the call has already made can still become visible later.
+                    // This provider supports fencing: after seeing the probe's newer token, it
+                    // rejects the interrupted call. That call can make no further changes, so move
+                    // its deadline to now. Changes that it has already made can still become
+                    // visible later.
                     effect.not_after_ms = effect.not_after_ms.min(now_ms);
                 }
             }
         });
     }
 
-    /// Records that the creates of this instance's dependents never reached the provider. Those
-    /// creates came after this instance in a chunk (an ordered batch of actions) whose results were
-    /// lost.
+    /// Records that the creates of this instance's dependents never started.
     ///
-    /// Must run before this instance is removed from the state. A provider may need the inputs of a
-    /// create to probe a dependent, and without them the dependent would be put on hold.
+    /// An engine was running these creates as an ordered batch when its results were lost. This
+    /// instance came first and has no object, so the engine cannot have reached the dependents.
+    ///
+    /// Call this method before removing the instance from the state. Probing a dependent may
+    /// require inputs from this instance, and without them the dependent would have to wait for an
+    /// operator.
     fn mark_followers_not_called(&mut self, id: InstanceId) {
         if !self.state.has(Feature::FollowersWereNotCalled) {
             return;
@@ -131,8 +137,8 @@ impl ApplyContext<'_> {
                     row.definition = effect.definition;
                     row.traits.realm = realm.unwrap_or(row.traits.realm);
                 }
-                // The interrupted action was a delete, and the object is still intact. Keep the
-                // fingerprint. The delete will be retried.
+                // An interrupted delete left the object intact, so the stored fingerprint is still
+                // valid. The delete will be retried.
                 None if matches_target => {}
                 _ => row.fingerprint = None,
             }
@@ -153,9 +159,9 @@ impl ApplyContext<'_> {
             .as_ref()
             .is_some_and(|lost_effect| lost_effect.host.is_some())
         {
-            // The host that made the interrupted call cannot determine its outcome. Before
-            // involving an operator, let any host probe again and search for the object by name or
-            // id.
+            // This probe was restricted to the host that made the interrupted call, and that host
+            // could not determine the outcome. Before involving an operator, lift the restriction.
+            // The next probe, on any host, searches for the object by name or id.
             self.emit_instance(id, EventKind::Looked, Message::external(message));
             self.edit(id, |row| {
                 row.assignment = None;

@@ -168,7 +168,8 @@ pub(crate) async fn read(
         .unwrap()
 }
 
-/// Probes an instance after a lost call, passing only the intended outcome and no prior state.
+/// Asks the provider whether an interrupted call took effect. `aim` describes the change that the
+/// call attempted. No stored state is passed.
 pub(crate) async fn probe(
     provider: &dyn Provider,
     call: &Call,
