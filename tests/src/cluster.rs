@@ -10,8 +10,8 @@ use crate::{
     TEST_TIMEOUT, Variables, eventually, free_port,
 };
 
-/// Description of the condition that cluster startup waits for, which appears in the panic message
-/// on timeout. Chaos runs look for this text to recognize a startup timeout.
+/// Text in the panic message when a new cluster's members do not all become voters in time. The
+/// chaos harness looks for this text to distinguish that timeout from other panics.
 pub(crate) const ALL_VOTE: &str = "all members vote";
 
 /// A running test cluster. Dropping the cluster kills its members and removes their directories.
@@ -21,8 +21,8 @@ pub struct Cluster {
     pub members: Vec<MemberProcess>,
     /// Build used to start additional members.
     pub build: Build,
-    /// A small disk mounted for one of the members. Must be dropped after `members` and before
-    /// `dir`.
+    /// A small tmpfs that holds a member's data directory, for tests that fill the disk. Field
+    /// order matters: this field must be dropped after `members` and before `dir`.
     pub disk: Option<SmallDisk>,
     dir: TempDir,
     /// Number of times that a member was given a fresh data directory. Used to give each new

@@ -5,8 +5,8 @@
 
 use std::sync::{Condvar, Mutex, PoisonError};
 
-/// The purpose of each `InterfacesGuard` that currently exists. All entries are equal, because the
-/// two purposes exclude each other.
+/// One entry for each live `InterfacesGuard`. Browsers and test networks cannot be active together,
+/// so the entries are either all `Browser` or all `Network`.
 static USERS: Mutex<Vec<Purpose>> = Mutex::new(Vec::new());
 static RELEASED: Condvar = Condvar::new();
 

@@ -200,10 +200,10 @@ impl Network {
 impl Drop for Network {
     fn drop(&mut self) {
         for n in 0..self.size {
-            // Delete the network interface explicitly, so that the next test can reuse its name.
-            // Deleting the namespace would remove the interface only once no process or socket uses
-            // the namespace, and provider plugins may still be running. Ignore errors, because
-            // setup may have been incomplete.
+            // Delete the interface before its namespace, so that the next test can reuse the name.
+            // Deleting only the namespace is not enough: a provider plugin that is still running
+            // would keep the namespace, and the interface, alive. Ignore errors, because setup may
+            // have been incomplete.
             let namespace = self.namespace(n);
             let _ = ip(&format!("link del {namespace}"));
             let _ = ip(&format!("netns del {namespace}"));

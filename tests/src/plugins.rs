@@ -41,9 +41,10 @@ impl Plugins {
         Ok(Self { dir })
     }
 
-    /// Returns `true` if a Terraform provider call is in progress. Anneal records each call in a
-    /// file under `terraform/calls`. The file starts with the marker byte `k` until the response is
-    /// stored.
+    /// Returns whether a Terraform provider call is in progress.
+    ///
+    /// Anneal keeps a file for each call under `terraform/calls` in the host directory. The file's
+    /// first byte is `k` while the call is running, and changes when the response is stored.
     pub fn is_busy(&self) -> bool {
         let calls = fs::read_dir(self.dir.path().join("host/terraform/calls"));
         let mut calls = calls.into_iter().flatten().flatten();

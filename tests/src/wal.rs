@@ -92,8 +92,10 @@ impl Wal {
         self.truncate(last.start + (last.len() - HEADER_BYTES) / 2 + HEADER_BYTES)
     }
 
-    /// Corrupts data that was certainly flushed to disk: the second-to-last record with Raft
-    /// entries. The existence of a later record with Raft entries proves the flush.
+    /// Corrupts the second-to-last WAL record that contains Raft entries.
+    ///
+    /// The last such record might be an unfinished write. The second-to-last is known to have been
+    /// flushed, because more Raft entries were written after it.
     ///
     /// # Errors
     ///

@@ -38,7 +38,8 @@ type DesiredStacks = BTreeMap<String, Option<Content>>;
 type ResourceNames = BTreeSet<(String, String)>;
 
 impl Run {
-    /// Stops all clients and returns the evidence that they recorded.
+    /// Stops all clients of a destroyed cluster, and returns the operations, reads and events that
+    /// they recorded. Recording starts afresh for the next cluster.
     pub(super) async fn end_era(&mut self) -> Result<Evidence, Failure> {
         self.abort_load();
         self.end_load().await?;
@@ -66,14 +67,14 @@ impl Run {
         let occupied = self.occupied_resources().await?;
         let desired = self.desired_stacks(&before);
         self.resubmit_and_adopt(&desired).await?;
-        // Turn off cloud faults, so that the paused cluster can refresh every object. If a read
-        // failed, the cluster could miss that the object is gone, and give its dependents dangling
-        // references after resuming.
+        // Turn off cloud faults, so that the preview below can read every object. After a failed
+        // read, the cluster might not notice that an object is gone. Once resumed, the cluster
+        // would then pass that object's stale id to dependents.
         self.cloud.set_behaviour(&Behaviour::reliable()).await?;
         self.command(&["cluster", "resume", "--preview"]).await?;
-        // Approve before resuming the cluster. If many objects have vanished, the cluster keeps
-        // their stale ids until the operator approves recreating them. Resuming first would pass
-        // those ids to new dependents.
+        // Approve pending actions before resuming the cluster. If many objects have vanished,
+        // recreating them needs approval, and the cluster keeps their old ids until then. A resumed
+        // cluster would create dependents that reference those missing objects.
         self.approve_all().await.map_err(Failure::Product)?;
         let journal = self.cloud.journal()?;
         let premature = effects_while_paused(&journal, rebootstrap.at_us, now_us());
@@ -141,8 +142,9 @@ impl Run {
                 (Err(Error::NotFound(_)), Err(Error::NotFound(_))) => {
                     vec![ClientAction::Shown(None)]
                 }
-                // A deletion that needs no provider call finishes even while the cluster is paused,
-                // so the stack can disappear between the two reads.
+                // The stack was deleted between the read of its status and the read of its
+                // template. This can happen even in a paused cluster, if the deletion needs no
+                // provider call.
                 (Ok(shown), Err(Error::NotFound(_))) if shown.status == "deleting" => {
                     vec![ClientAction::Shown(None)]
                 }
@@ -162,12 +164,13 @@ impl Run {
         Ok(found)
     }
 
-    /// Returns the resources for which the recovered state records an object that exists or may
-    /// exist. The new cluster does not try to adopt another object for these resources.
+    /// Returns the resources that already have an object, or may have one, according to the
+    /// recovered cluster. The cluster does not try to adopt another object for these resources.
     ///
-    /// The cloud's journal cannot provide this list, so the cluster is queried. An interrupted
-    /// create may never have reached the cloud. Also, calls from Terraform providers carry no
-    /// fencing token, so they cannot be matched to log entries.
+    /// The list comes from the cluster because it cannot be derived from the cloud's journal. The
+    /// journal lacks interrupted creates that never reached the cloud. Also, calls from Terraform
+    /// providers carry no log index (fencing token), so the journal does not show whether their log
+    /// entries were recovered.
     async fn occupied_resources(&self) -> Result<ResourceNames, Failure> {
         let mut occupied = ResourceNames::new();
         for stack in self.all_stacks() {
@@ -250,9 +253,11 @@ impl Run {
         Ok(())
     }
 
-    /// Checks that each desired object exists exactly once after disaster recovery. An object that
-    /// belongs to no stack is a violation, unless the new cluster could not have known about the
-    /// object. Either way, the object is deleted directly from the cloud.
+    /// Checks that each desired object exists exactly once after disaster recovery.
+    ///
+    /// The cloud may also contain objects that no stack tracks. Such an object is a violation only
+    /// if the new cluster could have known about it. All untracked objects are then deleted
+    /// directly from the cloud.
     async fn check_recovery(
         &mut self,
         desired: &DesiredStacks,

@@ -77,8 +77,8 @@ pub struct Report {
     /// by kind.
     #[serde(default)]
     pub interventions: BTreeMap<String, u64>,
-    /// Number of actions that correctly waited for approval while a provider reported false state,
-    /// by kind of action. See `faults/lies.rs`.
+    /// Number of destructive actions for which Anneal correctly asked for approval after a false
+    /// provider report, by kind of action. `faults/lies.rs` injects those reports.
     #[serde(default)]
     pub witness_holds: BTreeMap<String, u64>,
     /// Number of stacks that were resubmitted unchanged.

@@ -48,7 +48,8 @@ use crate::{
 const CHECKPOINT_ENTRIES: u64 = 300;
 pub(super) const KEEP_ENTRIES: u64 = 100;
 
-/// Allowance for recovery on top of the configured timeouts, in milliseconds.
+/// Extra time that the cluster may take to recover from a member failure, beyond its lease and
+/// election timeouts, in milliseconds.
 const SLACK_MS: u64 = 1_000;
 
 /// Timeout for waiting on a condition. Long enough that only a hang exceeds it, even on an
@@ -85,21 +86,25 @@ pub(super) struct Run {
     pub(super) configurations: ConfigurationTarget,
     pub(super) client: Client,
     pub(super) histories: StackHistories,
-    /// Stack histories from before the last re-bootstrap.
+    /// The clients' write histories from earlier clusters, which this run destroyed to test
+    /// disaster recovery.
     pub(super) past_histories: StackHistories,
     /// The writers' tasks, and the pacer that stops them.
     pub(super) load: Option<(Pacer, Vec<JoinHandle<()>>)>,
     pub(super) injected: Vec<InjectedFault>,
-    /// The stacks about which a provider is currently lying.
+    /// The test stacks for which a provider is currently reporting false state, such as a missing
+    /// object. See `faults/lies.rs`.
     pub(super) witnesses: Vec<Witness>,
-    /// Number of actions, by kind, that were still waiting for approval when the harness cleaned up
-    /// `witnesses`, the stacks about which a provider reported false state.
+    /// Number of actions that correctly waited for approval after a false provider report, by kind
+    /// of action. Counted when the stacks in `witnesses` are cleaned up.
     pub(super) witness_holds: BTreeMap<String, u64>,
     /// Tasks that track the interrupted actions of lost members.
     watches: Vec<JoinHandle<Loss>>,
-    /// The results of the finished tracking tasks.
+    /// A record of each member failure, including how its interrupted actions recovered. Filled in
+    /// when the tasks in `watches` finish.
     pub(super) losses: Vec<Loss>,
-    /// The auxiliary clients, which run until the cluster has converged.
+    /// The clients other than the main writers: readers, event watchers and writers of shared
+    /// stacks. They run until the cluster has converged.
     pub(super) auxiliary_clients: Option<AuxiliaryClients>,
     /// The recordings of all clients.
     pub(super) evidence: Evidence,
@@ -107,7 +112,8 @@ pub(super) struct Run {
     pub(super) check_results: CheckResults,
     pub(super) violation: Vec<String>,
     pub(super) retried: u64,
-    /// Number of the operator's requests other than retries, by kind.
+    /// Number of requests, such as approvals and imports, that the simulated operator sent to
+    /// unblock stacks, by kind. Retries are not counted.
     pub(super) interventions: BTreeMap<String, u64>,
     pub(super) resubmitted: u64,
     /// The time at which fault injection ended.
@@ -165,7 +171,8 @@ impl Run {
         let flags: Vec<&str> = flags.iter().map(String::as_str).collect();
         let (size, learners) = (settings.members, settings.learners);
         let network = match settings.partitions {
-            // Reserve addresses for members that join temporarily.
+            // Size the network for the largest possible cluster, including two extra members that
+            // faults may add temporarily.
             true => Some(Network::create(size.max(GROWN_VOTERS) + learners + 2)?),
             false => None,
         };
@@ -290,8 +297,10 @@ impl Run {
         self.grant_load();
     }
 
-    /// Records that a member was lost at `since`, and starts tracking its interrupted actions.
-    /// `same_side` holds the positions of any members on the same side of the partition.
+    /// Starts measuring how the cluster recovers the actions of a member that failed at `since`.
+    ///
+    /// For a network partition, `same_side` lists the other members that were cut off with it.
+    /// Those members are not queried.
     pub(super) async fn track_loss(
         &mut self,
         how: LossKind,
@@ -391,8 +400,9 @@ impl Run {
                 Err(error) => Err(error),
             };
             match status {
-                // Check the applied index as well as `healthy`, because a member that has just
-                // started does not know yet how far behind it is.
+                // A member that has just started can report `healthy` before it learns how far
+                // behind it is. So also require its applied index to be close to the end of the
+                // log.
                 Ok(status) if status.healthy && status.applied_index + MAX_LAG_ENTRIES >= end => {}
                 other => return Some(format!("member {n}: {other:?}")),
             }

@@ -1,14 +1,14 @@
-//! Determines the final outcome of requests that got no definite response. This is called
-//! *settling* a request.
+//! Determines the final outcome of a request that got no definite response. This is called
+//! *settling* the request.
 //!
-//! A plain retry is not enough, because some rejections are not stored under the request id:
-//! `base_moved`, and any rejection that the leader returns without appending to the log. After such
-//! a rejection, a delayed copy of the original request could still be applied.
+//! The state machine stores one response per request id. To settle a request, the client reuses its
+//! id for a harmless *fence* request, which pauses a nonexistent stack. If the original was
+//! applied, the fence receives the original's response. Otherwise the fence's rejection is stored
+//! under the id, so the original can never be applied.
 //!
-//! Instead, the client reuses the request id to send a *fence*, which is a request to pause a
-//! nonexistent stack. The state machine stores one response per id. If the original request was
-//! applied, the fence receives its response. Otherwise the fence's rejection is stored, which
-//! prevents the original from ever being applied.
+//! Retrying the original would not be enough, because some rejections are not stored: `base_moved`,
+//! and any rejection that the leader returns without appending to the log. After such a rejection,
+//! a delayed copy of the original could still be applied.
 
 use std::collections::VecDeque;
 
@@ -23,15 +23,18 @@ use super::{
 };
 
 /// Maximum number of requests with an unknown outcome per client, including the request in flight.
-/// If the cluster is destroyed, these outcomes stay unknown forever. The limit is small because the
-/// linearizability search is exponential in the number of unknown outcomes.
+///
+/// The linearizability search takes exponential time in the number of unknown outcomes. Outcomes
+/// cannot be looked up once the cluster is destroyed, so their number must stay small at all times.
 pub(super) const MAX_UNSETTLED: usize = 2;
 
 /// The rejection reason recorded for a request that was not applied and can no longer be applied.
 pub(super) const NEVER_APPLIED: &str = "never_applied";
 
-/// Name of a stack that never exists. `settle` sends a pause request for this stack to learn
-/// another request's outcome (see the module docs).
+/// Name of a stack that never exists.
+///
+/// To learn the outcome of an unanswered request, `settle` reuses that request's id to pause this
+/// stack. The module docs explain why that works.
 const FENCE_STACK: &str = "fence";
 
 /// Returns the final outcome of `request`.
@@ -59,9 +62,11 @@ pub(super) async fn settle(client: &Client, request: &RequestId) -> Result<Outco
         .map_err(|_| format!("request {request} is unsettled after {HANG_GUARD:?}: {last_error}"))
 }
 
-/// Returns whether `error` is a rejection that the state machine has stored under the request id,
-/// so that the original request can never be applied. The rejection may be for the original request
-/// or for the pause request that `settle` sends.
+/// Returns whether `error` proves that the original request can never be applied.
+///
+/// The state machine stores these rejections under the request id, and repeats them for any later
+/// request with that id. The rejected request may be the original, or the dummy pause request that
+/// `settle` sends with the same id.
 fn is_stored_rejection(error: &Error) -> bool {
     error.refusal().is_some_and(|refusal| {
         matches!(
@@ -78,8 +83,8 @@ fn is_stored_rejection(error: &Error) -> bool {
 /// A client's requests with an unknown outcome, oldest first.
 #[derive(Debug)]
 pub(super) struct Unsettled {
-    /// The client used to determine the final outcomes (see the module docs). This client has a
-    /// long timeout, even if the original requests were sent with a short timeout.
+    /// The client that asks the cluster for the outcomes of these requests (see the module docs).
+    /// Always has a long timeout, even if the original requests used a short timeout.
     client: Client,
     /// Each request's index in the operation history, and its request id.
     requests: VecDeque<(usize, RequestId)>,
@@ -95,9 +100,11 @@ impl Unsettled {
         self.requests.push_back((position, request));
     }
 
-    /// Determines the final outcome of the oldest request whose outcome is unknown. Returns the
-    /// request's index in the history, and the outcome. Returns `None` if at most `keep` outcomes
-    /// are unknown, or if the cluster has been destroyed.
+    /// Asks the cluster for the outcome of the oldest unanswered request. Returns that request's
+    /// index in the history, and the outcome.
+    ///
+    /// Returns `None` if no more than `keep` requests are unanswered, or if the cluster has been
+    /// destroyed.
     pub(super) async fn settle_oldest(
         &mut self,
         keep: usize,

@@ -109,8 +109,8 @@ impl Writer {
         violations
     }
 
-    /// Determines the outcome of unresolved requests until at most `keep` remain unknown, and
-    /// returns any errors.
+    /// Asks the cluster for the outcomes of writes that got no definite response, oldest first, and
+    /// updates the history. Stops when at most `keep` outcomes are unknown. Returns any errors.
     async fn settle(&mut self, keep: usize, quota: &Quota) -> Vec<String> {
         let mut failures = Vec::new();
         while let Some((position, settled)) = self.unsettled.settle_oldest(keep, quota).await {
@@ -145,8 +145,9 @@ impl Writer {
         }
     }
 
-    /// Generates the object `r{number}`. If `needs` is set, the object may reference an object with
-    /// a lower number, which rules out cycles.
+    /// Generates a random declaration for the object `r{number}`. If `needs` is true, the object
+    /// may depend on another object. The dependency always has a lower number, so no cycle can
+    /// form.
     fn draw_item(&mut self, number: u64, needs: bool) -> (String, Item) {
         let mut needed = BTreeSet::new();
         if needs && number > 0 && self.chance.per_mille(300) {
@@ -247,9 +248,10 @@ impl Writer {
             },
         };
         let mut violation = None;
-        // Do not resend a rollback that was a no-op. The cluster answers it without a log entry, so
-        // a resent copy is not recognized as a duplicate. The copy could create a revision that is
-        // missing from the recorded history.
+        // Occasionally resend an acknowledged write to test idempotency, but never a no-op
+        // rollback. Such a rollback writes no log entry, so the cluster would treat the copy as a
+        // new request. The copy could then create a revision that the recorded history does not
+        // explain.
         let is_rollback = matches!(stack_request, StackRequest::Rollback { .. });
         let may_resend = matches!(outcome, Outcome::Ok { changed, .. } if changed || !is_rollback);
         if may_resend && self.chance.per_mille(100) {

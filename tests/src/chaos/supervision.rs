@@ -1,5 +1,7 @@
-//! Waits for stacks to converge, and unblocks them as an operator would. Records the deletions that
-//! the harness's own requests permit, for the consent checker.
+//! Waits for stacks to converge, and unblocks them as an operator would.
+//!
+//! Some of these operator requests allow Anneal to delete objects. This module records those
+//! permissions, so that the checker does not report the deletions as unauthorized.
 
 use std::time::Instant;
 
@@ -56,8 +58,8 @@ impl Run {
         }
     }
 
-    /// Approves actions until no stack has a held action. Unlike [`Self::await_stacks`], this
-    /// function resumes no stack, and therefore works while the cluster is paused.
+    /// Approves actions until none is waiting for approval. Unlike [`Self::await_stacks`], this
+    /// function does not resume stacks, so it can be used while the cluster is paused.
     pub(super) async fn approve_all(&mut self) -> Result<(), String> {
         let began = Instant::now();
         loop {
@@ -91,8 +93,8 @@ impl Run {
         Ok(Some(index))
     }
 
-    /// Tells the consent checker that the harness itself sent a request that allows any object of
-    /// `stack` to be deleted.
+    /// Records that a request from the harness allows Anneal to delete any object of `stack`.
+    /// Without this record, the checker would report those deletions as unauthorized.
     pub(super) fn record_stack_consent(&mut self, stack: &str, at_us: u64, index: u64) {
         self.evidence.consent.given.push(Consent {
             stack: stack.to_owned(),

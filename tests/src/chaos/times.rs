@@ -45,12 +45,13 @@ pub struct Recovery {
     /// Times from the loss of a member until each interrupted action was reassigned. Actions with a
     /// valid reason to wait, such as a retry backoff, are counted in `apart` instead.
     pub times: Times,
-    /// The upper bound for `times`, in milliseconds.
+    /// The recovery time target, in milliseconds. No sample in `times` should exceed this value.
     pub bound_ms: u64,
-    /// Number of interrupted actions that had no reason to wait, but were still not reassigned when
-    /// tracking timed out.
+    /// Number of interrupted actions that never recovered. Nothing blocked these actions, but the
+    /// cluster had still not reassigned them when the harness stopped waiting.
     pub never: usize,
-    /// Recovery times of the actions that waited for a valid reason, by reason.
+    /// Recovery times of the actions that could not be reassigned at once for a valid reason, such
+    /// as a retry backoff. Keyed by that reason, and not included in `times`.
     pub apart: BTreeMap<String, Times>,
     /// Number of actions that needed no recovery, because the lost member's result had already
     /// arrived.

@@ -61,8 +61,10 @@ pub(super) struct Watcher {
     pub(super) idle_connection: Option<Channel>,
 }
 
-/// Returns an event's code and text. Members before 0.2.0 send only the stored text, which is
-/// decoded here so that the same event compares equal across releases.
+/// Returns an event's message code and text, in a form that is the same for all releases.
+///
+/// Members before 0.2.0 send no code, only the text as it is stored. For such events, this function
+/// decodes both values from the stored text.
 fn coded(event: &v1::Event) -> (String, String) {
     let kind = EventKind::ALL.iter().find(|kind| kind.word() == event.kind);
     let message = match kind {
@@ -112,9 +114,9 @@ impl Watcher {
                 .await;
             let ended = listened.unwrap_or_else(|| (!received.is_empty()).then_some(End::Broken));
             let next = match ended {
-                // The events at the cursor are no longer stored. Resume from now instead of from
-                // the oldest stored event, because a watcher that keeps disconnecting would never
-                // catch up.
+                // The watcher fell so far behind that its next events were discarded. A watcher
+                // that keeps disconnecting would never catch up from the oldest stored event, so
+                // skip ahead to new events.
                 Some(End::HistoryGone) if self.disconnects => Start::Now,
                 Some(End::HistoryGone | End::Gone) => Start::Oldest,
                 Some(End::Broken) | None => cursor(start, &received),
@@ -232,7 +234,8 @@ pub(super) async fn follow(client: Client, quota: Quota) -> Vec<Recording> {
                     ended = End::HistoryGone;
                     break;
                 }
-                // The library reconnects on the next call.
+                // After any other error, wait and read from the same watch again. The client
+                // library reconnects automatically.
                 Ok(Err(_)) => sleep(RETRY_INTERVAL).await,
                 Ok(Ok(None)) => break,
             }
@@ -267,7 +270,8 @@ pub(super) async fn listing(
     Ok(listed(name, &stack.name, &events))
 }
 
-/// Converts a listing of one stack's events to a recording.
+/// Wraps a stack's listed events in a `Recording`, as if a watcher called `name` had received them.
+/// The checkers can then compare the list with real watch streams.
 pub(super) fn listed(name: &str, stack: &str, events: &[v1::Event]) -> Recording {
     let received: Vec<WatchMessage> = events
         .iter()
@@ -277,8 +281,9 @@ pub(super) fn listed(name: &str, stack: &str, events: &[v1::Event]) -> Recording
     Recording {
         watcher: name.to_owned(),
         scope: Scope::Named(stack.to_owned()),
-        // Start the recording just before its first event, so that the checkers treat the listing
-        // as complete. A stack has no events from before its creation.
+        // The checkers look for missing events only after `start`. Set `start` just before the
+        // first event, so that the whole list is checked. A stack has no events from before its
+        // creation.
         start: match first {
             Some((index, 0)) => Start::After((index - 1, u32::MAX)),
             _ => Start::Oldest,

@@ -6,8 +6,8 @@ use serde::{Deserialize, Serialize};
 
 use super::{Recording, all_events, revisions};
 
-/// The stacks and the log index up to which the harness fetched all events from the cluster. A gap
-/// in the recorded events within this range is a violation.
+/// Describes a full download of the cluster's event history: which stacks existed, and up to which
+/// log index their events were fetched. A missing event within that range is a violation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Archive {
     /// When archiving began, in nanoseconds on the monotonic clock. The archive includes everything

@@ -33,8 +33,10 @@ pub struct Call {
     pub effect_us: Option<u64>,
 }
 
-/// Returns whether an ownership tag comes from a Terraform provider. Providers receive neither
-/// tokens nor instance ids, so they send `STACK/NAME` as the tag.
+/// Returns whether a call with the ownership tag `instance` came from a Terraform provider.
+///
+/// The tag is normally Anneal's instance id. Terraform providers receive neither instance ids nor
+/// fencing tokens, so they send `STACK/NAME` instead.
 pub fn is_by_provider(instance: &str) -> bool {
     instance.contains('/')
 }

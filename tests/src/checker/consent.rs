@@ -1,5 +1,7 @@
-//! Detects objects that were deleted without consent. Every object in the simulated cloud is
-//! stateful.
+//! Detects objects that Anneal deleted without a user's permission (consent).
+//!
+//! Consent is required for stateful objects, which hold data. Every object in the simulated cloud
+//! counts as stateful.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -8,7 +10,8 @@ use serde::{Deserialize, Serialize};
 use super::{Call, Event, calls, is_by_provider};
 use crate::cloud::{CallEffect, Fault, Operation, Record};
 
-/// A request that permits deletions in a stack until that stack next converges.
+/// Permission to delete objects of a stack, given by a client request such as an update or an
+/// approval. The permission expires when the stack next converges.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Consent {
     /// The name of the stack.
@@ -17,9 +20,10 @@ pub struct Consent {
     pub scope: ConsentScope,
     /// When the request was sent, in microseconds since the Unix epoch.
     pub at_us: u64,
-    /// A log index at or after the request's entry. The consent expires when the stack next
-    /// converges. `None` if the request's outcome is unknown, in which case the consent never
-    /// expires.
+    /// The request's log index, or a later index. The permission expires when the stack next
+    /// converges after this index.
+    ///
+    /// `None` if the request's outcome is unknown. The permission then never expires.
     pub index: Option<u64>,
 }
 
@@ -30,10 +34,11 @@ pub enum ConsentScope {
     /// Any object of the stack may be deleted. Applies to requests that submit a full template,
     /// roll the stack back or delete the stack.
     Stack,
-    /// The objects of the resources that a patch names, and of their transitive dependents.
+    /// Only the objects of these resources and of their transitive dependents may be deleted. This
+    /// is the scope of a patch, which changes only the resources that it names.
     Resources(BTreeSet<String>),
-    /// Only the object with this id may be deleted. Applies to approvals and to `anneal resource
-    /// mark`.
+    /// Only the object with this id may be deleted. This is the scope of an operator's approval,
+    /// and of marking a resource as unhealthy with `anneal resource mark`.
     Object(String),
 }
 
@@ -46,11 +51,13 @@ pub struct DeletionAudit {
     pub violations: Vec<String>,
 }
 
-/// Checks that every deletion was covered by a consent, or cleaned up a failed or duplicate create.
+/// Checks that Anneal had permission for every deletion in `journal`. Cleaning up after a failed or
+/// duplicate create needs no permission.
 ///
-/// A consent covers a deletion if the request was sent before the delete call arrived, and the stack
-/// did not converge between the request and the deletion's assignment. A missing `converged` event
-/// therefore makes the check more lenient, and never causes a false report.
+/// Each of `consents` is a client request that gives permission until the stack next converges. The
+/// request must have been sent before the delete call arrived, and the delete must have been
+/// assigned before that convergence. If a `converged` event is missing from `events`, the check
+/// only becomes more lenient and never reports a false violation.
 pub fn audit_deletions<'a>(
     journal: &[Record],
     consents: &[Consent],
@@ -74,10 +81,11 @@ pub fn audit_deletions<'a>(
     audit
 }
 
-/// The journal and events of a cluster, indexed for the audit.
+/// The cloud's calls and the cluster's events, indexed so that `audit_deletions` can look up why
+/// each deletion happened.
 struct History<'a> {
     calls: BTreeMap<u64, Call>,
-    /// The number of the call that created each object, by object id.
+    /// Maps each object id to the journal sequence number of the call that created the object.
     creates: BTreeMap<String, u64>,
     /// The resources that each resource has ever referenced, by stack and resource name.
     references: BTreeMap<(String, String), BTreeSet<String>>,
@@ -121,7 +129,8 @@ impl<'a> History<'a> {
         }
     }
 
-    /// Returns why call `number` was allowed to delete the object `id`.
+    /// Returns why call `number` was allowed to delete the object `id`: `approved`, `requested` or
+    /// `cleanup`. Returns `None` if the deletion was not allowed.
     fn justification(&self, number: u64, id: &str, consents: &[Consent]) -> Option<&'static str> {
         let call = &self.calls[&number];
         let (position, causes) = (self.log_position(number), self.dependency_closure(call));
@@ -147,10 +156,11 @@ impl<'a> History<'a> {
         labels.min().or_else(|| is_cleanup().then_some("cleanup"))
     }
 
-    /// Returns a log index that was already committed when call `number` reached the cloud.
+    /// Returns a lower bound on the cluster's commit index at the time when call `number` reached
+    /// the cloud.
+    ///
     /// Normally this is the call's fencing token, which is the log index of its assignment. Calls
-    /// from Terraform providers have no token, so the highest token of any earlier write is used
-    /// instead.
+    /// from Terraform providers have no token, so they use the highest token of any earlier write.
     fn log_position(&self, number: u64) -> u64 {
         let call = &self.calls[&number];
         if !is_by_provider(&call.instance) {
@@ -187,8 +197,9 @@ impl<'a> History<'a> {
         later.filter(move |call| call.stack == first.stack && call.name == first.name)
     }
 
-    /// Returns whether call number `create` returned an error, and no later call showed Anneal that
-    /// the object exists.
+    /// Returns whether Anneal had reason to treat call number `create` as a failed create. The call
+    /// created the object but returned an error, and no later call confirmed that the object
+    /// exists.
     fn has_failed(&self, create: u64) -> bool {
         let call = &self.calls[&create];
         let confirms = |later: &Call| {
@@ -205,8 +216,10 @@ impl<'a> History<'a> {
         call.fault == Some(Fault::FailAfter) && !self.later_calls(create).any(confirms)
     }
 
-    /// Returns whether call number `create` took effect only after Anneal had searched for the
-    /// object and found nothing. Such a late create counts as a duplicate.
+    /// Returns whether call number `create` took effect too late.
+    ///
+    /// After a create gets no response, Anneal searches the cloud for the object. If that search
+    /// found nothing and the create took effect afterwards, the object counts as a duplicate.
     fn is_duplicate(&self, create: u64) -> bool {
         let call = &self.calls[&create];
         self.calls.values().any(|probe| {

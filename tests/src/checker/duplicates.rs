@@ -14,12 +14,15 @@ struct Instance<'a> {
     probed_since: bool,
 }
 
-/// Reports duplicate creates. A second object for an instance is a duplicate if the first still
-/// exists, if both creates used the same idempotency key, or if no probe ran between them.
+/// Reports duplicate creates.
 ///
-/// Objects of Terraform providers are identified only by name, so a cluster must never have two of
-/// them with the same name. Each re-bootstrapped cluster (see `recovery_points`) is tracked
-/// separately, because it may not know about earlier objects.
+/// A second create for an instance is valid only under three conditions. The first object is gone,
+/// Anneal has read the instance's state since the first create, and the idempotency key is not
+/// reused.
+///
+/// Terraform providers identify objects only by name, so a cluster must never have two such objects
+/// with the same name. That check starts afresh after each disaster recovery in `recovery_points`,
+/// because the new cluster may not know the earlier objects.
 pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) -> Vec<String> {
     let calls = calls(journal);
     let cluster = |call: &Call| match is_by_provider(&call.instance) {
@@ -42,8 +45,9 @@ pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) 
                 };
                 let resource = (call.stack.as_str(), call.name.as_str());
                 if call.instance.is_empty() {
-                    // A call without an ownership tag is a lookup by resource name. Count the
-                    // lookup as a probe of every instance of that resource.
+                    // A call without an ownership tag searches by resource name, and would find the
+                    // object of any instance of that resource. So record that the state of all
+                    // those instances was read.
                     let of_name = instances
                         .values_mut()
                         .filter(|one| one.resource == resource);
@@ -92,8 +96,9 @@ pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) 
         };
         if let Some(instance) = instances.get_mut(owner) {
             instance.live.remove(gone);
-            // Normally, a second create needs a probe first. A Terraform provider that deleted the
-            // object itself may reuse the name at once, so count its delete as a probe.
+            // Normally, Anneal must read an instance's state before creating its object again. No
+            // read is needed if a Terraform provider has just deleted the object itself. Call
+            // number 0 means that the deletion happened outside Anneal.
             instance.probed_since |= is_by_provider(owner.1) && record.call != 0;
         }
     }
@@ -153,8 +158,9 @@ mod tests {
             .creates("s/r", "k2", 0, "o2");
         let both = both.build();
         assert_eq!(duplicate_creates(&both, &[]).len(), 1);
-        // The second create arrives at 7 µs. If the cluster was re-bootstrapped by then, the create
-        // comes from a new cluster and is not a duplicate.
+        // The second create arrives at 7 µs. With a disaster recovery at 7 µs, that create comes
+        // from a new cluster, which may not know the first object. With a recovery at 8 µs, the
+        // create is a duplicate.
         let with_recovery_at =
             |at_us| duplicate_creates(&both, &[RecoveryPoint { at_us, index: 0 }]).len();
         assert_eq!((with_recovery_at(7), with_recovery_at(8)), (0, 1));

@@ -17,9 +17,10 @@ pub struct ObjectSpec {
 /// The objects of one stack, by name.
 pub type StackObjects = BTreeMap<String, ObjectSpec>;
 
-/// Groups the cloud's objects by stack. Also returns the violations that can be detected without a
-/// template: duplicate names, dangling or cross-stack references, and stale copies of referenced
-/// values.
+/// Groups the cloud's objects by stack, and returns the inconsistencies between them.
+///
+/// These checks need no template. They find duplicate names, references to missing objects or to
+/// other stacks, and objects that hold an outdated copy of a dependency's value.
 pub fn group_inventory(inventory: &[Object]) -> (BTreeMap<String, StackObjects>, Vec<String>) {
     let by_id: BTreeMap<&str, &Object> = inventory
         .iter()
@@ -59,8 +60,10 @@ pub fn group_inventory(inventory: &[Object]) -> (BTreeMap<String, StackObjects>,
     (by_stack, violations)
 }
 
-/// Returns the differences between a stack's objects and the closest of the `possible`
-/// declarations. The result is empty if any declaration matches.
+/// Compares a stack's actual objects (`exists`) with its declaration.
+///
+/// If some writes have unknown outcomes, several declarations are `possible`. Returns an empty list
+/// if any of them matches. Otherwise returns the differences from the closest declaration.
 pub fn diff_against_declared(
     stack: &str,
     exists: &StackObjects,

@@ -36,8 +36,8 @@ pub struct LocalRead {
 /// An interval in which member processes may have restarted, in monotonic nanoseconds.
 pub type Restart = (u64, u64);
 
-/// Identifies the period between two restarts that contains `from_ns..=to_ns`, by counting the
-/// earlier restarts. Returns `None` if a restart overlaps the interval.
+/// Returns the number of restarts before the interval `from_ns..=to_ns`, or `None` if a restart
+/// overlaps the interval. Two intervals with the same number had no restart between them.
 pub(super) fn restart_epoch(restarts: &[Restart], from_ns: u64, to_ns: u64) -> Option<usize> {
     if restarts
         .iter()
@@ -76,7 +76,7 @@ pub fn non_monotonic_reads(reads: &[LocalRead], restarts: &[Restart]) -> Vec<Str
     violations
 }
 
-/// A revision created by an acknowledged request.
+/// A stack revision whose creation the cluster confirmed to the requesting client.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct AcknowledgedRevision {
     /// The stack id.
@@ -111,8 +111,8 @@ pub fn uncommitted_reads(
                 read.member, seen.revision, read.stack, seen.id
             ));
         }
-        // Accept this revision or any later revision of the stack as proof that it was committed,
-        // because revisions are committed in order.
+        // Check that the revision in this read was committed. Revisions commit in order, so finding
+        // a later revision of the same stack in `committed` is proof enough.
         let later = (seen.id, u64::MAX);
         if committed.range(at..=later).next().is_none() {
             violations.push(format!(

@@ -146,9 +146,9 @@ mod tests {
         };
         let early = base().deletes("i", 3, "o1").build();
         assert_eq!(find_violations(&early, []).len(), 1);
-        // In this journal, `o2` is created at 4 µs by the assignment at log index 9, and `o1`,
-        // which it references, is deleted at 7 µs. Place the disaster recovery on either side of
-        // these values.
+        // `o2` references `o1`, so deleting `o1` is a violation unless a disaster recovery lost
+        // that reference. `o2` is created at 4 µs, by an assignment at log index 9. `o1` is deleted
+        // at 7 µs. Vary the recovery's time and last log index around these values.
         let with_recovery_at =
             |at_us, index| out_of_order(&early, [], &[RecoveryPoint { at_us, index }]).len();
         assert_eq!(

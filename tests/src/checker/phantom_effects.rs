@@ -7,15 +7,16 @@ use crate::cloud::{CallEffect, Record};
 
 /// Reports `created` and `updated` events for which the cloud's journal shows no matching call.
 ///
-/// A matching call targets the same resource, and either applied the change or was answered from
-/// the idempotency cache. The call's fencing token, which is a log index, must lie between the
-/// resource's previous event and this event.
+/// A matching call targets the same resource. The cloud either applied the call or replayed its
+/// response for a known idempotency key. The call must have been assigned between the resource's
+/// previous event and this event. The fencing token shows this, because the token is the log index
+/// of the assignment.
 ///
-/// For an `updated` event, a read that found the object also matches. The object may have needed no
-/// change, for example after a rollback. The final inventory check verifies its content.
+/// An update may need no write, for example after a rollback. So a read that found the object also
+/// matches an `updated` event. The final inventory check verifies the object's content.
 ///
-/// Calls from Terraform providers have no token. For them, each `created` event only needs a create
-/// call of its own.
+/// Calls from Terraform providers have no token, so they are only counted: each `created` event
+/// needs a separate create call.
 pub fn events_without_calls<'a>(
     events: impl IntoIterator<Item = &'a Event>,
     journal: &[Record],
@@ -60,9 +61,10 @@ pub fn events_without_calls<'a>(
             "updated" => &updated,
             _ => continue,
         };
-        // Only count calls that were assigned after both the resource's previous event and the
-        // stack's creation. Older calls may belong to an earlier stack with the same name. Fencing
-        // tokens and stack ids can be compared because both are log indexes.
+        // A matching call must have been assigned after the resource's previous event. The call
+        // must also be newer than the stack, since an earlier stack may have had the same name.
+        // Both checks compare log indexes: a fencing token is the index of the assignment, and a
+        // stack id is the index of the stack's creation.
         let resource_key = (event.stack.clone(), event.resource.clone());
         let before = last_event_index
             .insert(resource_key.clone(), event.index)

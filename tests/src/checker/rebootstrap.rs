@@ -1,5 +1,8 @@
-//! Checks the cloud's objects after disaster recovery. The new cluster, bootstrapped from a backup
-//! or a surviving member, must track every change in the cloud that it could have known about.
+//! Checks the cloud's objects after disaster recovery.
+//!
+//! The new cluster starts from a backup or a surviving member, and may lack the last entries of the
+//! old log. The cluster need not know the effects of those entries, but must track every other
+//! change in the cloud.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -49,10 +52,11 @@ pub struct RecoveryPoint {
 }
 
 impl RecoveryPoint {
-    /// Returns whether disaster recovery lost the log entry that assigned `call`, so that the new
-    /// cluster does not know about the call. The call's fencing token is the index of that entry.
-    /// Calls from Terraform providers have no token, so all of them from before the recovery count
-    /// as lost.
+    /// Returns whether the recovered cluster has no record of `call`.
+    ///
+    /// A call's fencing token is the index of the log entry that assigned it. An earlier call is
+    /// lost if that index is beyond the recovered log. Calls from Terraform providers have no
+    /// token, so they always count as lost if they precede the recovery.
     pub(super) fn lost_assignment_of(&self, call: &Call) -> bool {
         call.in_us < self.at_us && (call.token > self.index || is_by_provider(&call.instance))
     }
@@ -214,8 +218,8 @@ mod tests {
     #[test]
     fn late_effect_belongs_to_the_interval_of_its_call() {
         let mut journal = journal();
-        // Delay the first call's effect until 9 µs, after all other records. The effect must still
-        // be counted in the interval in which its call arrived.
+        // Move the first call's effect to 9 µs, after all other records. The call itself arrived
+        // before 4 µs, so `records_between` must still return the effect for `0..4`.
         let late = journal.remove(1);
         journal.push(Record { at_us: 9, ..late });
         assert_eq!(records_between(&journal, 0, 4).len(), 3);

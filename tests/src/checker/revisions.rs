@@ -1,9 +1,9 @@
-//! Detects actions that were assigned for an old revision after a newer revision had been
+//! Detects actions that were assigned for an old revision although a newer revision was already
 //! committed.
 //!
-//! A call's fencing token is the log index at which its action was assigned. If the token is higher
-//! than the log index of a change, the call must write the value from that change or from a later
-//! change.
+//! A call's fencing token is the log index at which its action was assigned. For example, if a
+//! change was committed at index 10, a call with token 12 must write the value from that change or
+//! from a later change.
 
 use std::collections::BTreeMap;
 
@@ -15,9 +15,10 @@ use crate::cloud::{CallEffect, JournalEvent, Record};
 pub struct Change {
     /// The name of the stack.
     pub stack: String,
-    /// The log index in the response, or `None` if the outcome is unknown. The change was committed
-    /// at or before this index: the response to a retried request has the index at the time of the
-    /// retry.
+    /// The log index in the response, or `None` if the outcome is unknown.
+    ///
+    /// This is only an upper bound on the change's own index. If the request was retried, the
+    /// response has the index at the time of the retry.
     pub index: Option<u64>,
     /// When the request was sent, in monotonic nanoseconds.
     pub called_ns: u64,
@@ -30,13 +31,17 @@ pub struct Change {
 }
 
 impl Change {
-    /// Returns whether this change may have been committed after `other`. That is ruled out only if
-    /// this change has a lower log index and was acknowledged before `other` was sent.
+    /// Returns whether this change may have been committed after `other`.
+    ///
+    /// The log index in a response is only an upper bound, so the indexes alone do not prove the
+    /// order. Returns `false` only if this change has the lower index and was also acknowledged
+    /// before `other` was sent.
     fn may_follow(&self, other: &Self) -> bool {
         self.index.is_none() || self.index >= other.index || self.returned_ns > other.called_ns
     }
 
-    /// Returns the declared value of an object, or `None` if the change does not affect the object.
+    /// Returns this change's effect on the object `name`. `Some(Some(value))` sets the value,
+    /// `Some(None)` removes the object, and `None` leaves the object unchanged.
     fn declared_value(&self, name: &str) -> Option<Option<u64>> {
         match self.values.get(name) {
             Some(value) => Some(*value),
@@ -142,8 +147,8 @@ mod tests {
             stale_assignments(&journal_with_create(25, 1), &changes).len(),
             1
         );
-        // Writing a value that was committed after the action was assigned is not a violation. Only
-        // older values are.
+        // An action may write a value that is newer than its assignment. Only a value that was
+        // already outdated at the time of the assignment is a violation.
         assert_eq!(
             stale_assignments(&journal_with_create(15, 2), &changes),
             [""; 0]

@@ -24,11 +24,11 @@ pub struct Sample {
     pub applied_index: u64,
 }
 
-/// Reports members that went back to following an earlier leader within the same term.
+/// Reports members whose leader's id decreased within a Raft term.
 ///
-/// Unlike in standard Raft, a term can have several successive leaders, because Anneal uses
-/// openraft's default leader ids of the form `(term, member id)`. Each new leader in a term must
-/// have a higher member id.
+/// Standard Raft allows one leader per term. Anneal uses openraft's default mode, which orders
+/// leaders by `(term, member id)`. A term can therefore have several successive leaders, but each
+/// must have a higher member id than the last.
 pub fn two_leaders(samples: &[Sample]) -> Vec<String> {
     let mut newest: BTreeMap<(u64, u64), u64> = BTreeMap::new();
     let mut violations = Vec::new();

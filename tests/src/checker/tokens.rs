@@ -16,8 +16,8 @@ pub fn fencing_violations(journal: &[Record]) -> Vec<String> {
         let JournalEvent::Effect(did) = &record.what else {
             continue;
         };
-        // Fencing tokens are compared per instance, so skip lookups by name, which identify no
-        // instance.
+        // Fencing tokens must increase per instance. Skip calls that did not request fencing, and
+        // lookups by name, which specify no instance.
         let of_instance = |call: &&Call| call.fencing && !call.instance.is_empty();
         let Some(call) = calls.get(&record.call).filter(of_instance) else {
             continue;

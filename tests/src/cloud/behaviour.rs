@@ -49,8 +49,9 @@ pub struct Behaviour {
     pub throttle: u64,
     /// Rate of [`Fault::Hang`].
     pub hang: u64,
-    /// Rate of [`Fault::LandLate`]. Only calls with a fencing token get this fault, because without
-    /// a token the cloud cannot reject a call that takes effect too late.
+    /// Rate of [`Fault::LandLate`], which applies a call after the caller has given up. Only calls
+    /// with a fencing token get this fault, because the cloud needs the token to reject an outdated
+    /// call.
     pub land_late: u64,
     /// Maximum extra delay of a slow call, in milliseconds.
     pub slow_ms: u64,
@@ -98,7 +99,8 @@ impl Behaviour {
         }
     }
 
-    /// Ignores idempotency keys and fencing tokens, and raises the rate of late effects.
+    /// Makes the cloud ignore idempotency keys and fencing tokens. Also makes more calls take
+    /// effect after their caller has given up.
     #[must_use]
     pub fn without_guarantees(self) -> Self {
         Self {

@@ -29,8 +29,8 @@ use crate::SeededRng;
 /// How long a hung call withholds its response. Longer than any caller's timeout.
 const HANG_DURATION: Duration = Duration::from_secs(60);
 
-/// Number of calls after which the cloud stops relying on chance, and injects each enabled fault
-/// that has not occurred yet. This way, short runs also cover rare faults.
+/// Faults are injected at random, so a short run could miss a rare kind. After this many calls, the
+/// cloud deliberately injects each enabled kind that has not occurred yet.
 const CALLS_BEFORE_FORCING: u64 = 100;
 
 struct Cloud {
@@ -205,9 +205,10 @@ async fn execute_call(cloud: Shared, call: Call, arrival: JournalEvent) -> Respo
     (status, "injected fault").into_response()
 }
 
-/// Records a call's arrival in the journal and decides which fault to inject, if any. Returns the
-/// call's sequence number, the fault, the call's latency, and the extra delay to use if the fault
-/// is `LandLate`.
+/// Records a call's arrival in the journal and decides which fault to inject, if any.
+///
+/// Returns `(sequence number, fault, latency, extra delay)`. The extra delay applies only to
+/// `LandLate`, which applies the call after the caller has given up.
 fn admit_call(
     cloud: &Shared,
     call: &Call,

@@ -46,9 +46,10 @@ pub struct World {
     responses: HashMap<String, Object>,
     /// The largest fencing token seen, by tag.
     token_by_tag: HashMap<String, u64>,
-    /// The highest fencing token of any lookup by name, for each `(stack, resource name)`. A create
-    /// for that name with a lower token is rejected, so a delayed create cannot invalidate the
-    /// lookup's result.
+    /// The highest fencing token of any search by name, for each `(stack, resource name)`.
+    ///
+    /// The cloud rejects a create for that name with a lower token. Otherwise, a delayed create
+    /// could produce an object after a search had reported that none exists.
     token_by_name: HashMap<(String, String), u64>,
 }
 

@@ -80,8 +80,8 @@ impl MutationSettings {
     }
 }
 
-/// Returns each distinct set of tests (`Detector`) that the mutants name, with the largest budget
-/// that any mutant gives those tests.
+/// Returns each set of tests (`Detector`) that must catch a mutant, with its limit on run time or
+/// simulation count. If several mutants name the same tests, the largest limit is used.
 fn detector_budgets(mutants: &[Mutant]) -> BTreeMap<Detector, DetectionBudget> {
     let mut budgets = BTreeMap::new();
     for mutant in mutants {

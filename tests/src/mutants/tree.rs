@@ -128,7 +128,8 @@ mod tests {
 
     #[test]
     fn patch_applies_once_to_tree_inside_another_repository() {
-        // Place the tree inside a repository that does not track it.
+        // Put the source tree in an untracked subdirectory of a Git repository. The enclosing
+        // repository must not affect how the patch applies.
         let repository = tempfile::tempdir().expect("failed to create a temporary directory");
         init(repository.path());
         let tree = tempfile::tempdir_in(repository.path())

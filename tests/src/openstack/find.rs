@@ -100,11 +100,11 @@ impl OpenStack {
         }
     }
 
-    /// Sends a delete request for each object, and continues after errors. The caller retries
-    /// objects that were still in use.
+    /// Tries to delete each object, and continues after errors. An object that is still in use
+    /// cannot be deleted yet, so the caller retries.
     ///
-    /// Returns text for the caller's timeout message: the error of the last request, or the name of
-    /// the last object if that request succeeded.
+    /// Returns a hint for the caller's timeout message. The hint is the last request's error, or
+    /// the last object's name if that request succeeded.
     async fn delete_all(&self, found: &[FoundObject]) -> String {
         let mut remaining = String::new();
         for FoundObject { kind, id, name } in found {

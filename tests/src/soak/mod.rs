@@ -26,9 +26,10 @@ const SAMPLE_INTERVAL: Duration = Duration::from_secs(5);
 /// Number of equal periods into which a run is divided. The first period is the warm-up.
 const PERIODS: usize = 4;
 
-/// Growth in resource usage, in percent, above which the test reports a leak. Compares the last
-/// period of the run with the second, because the first is the warm-up. Medians are used to ignore
-/// brief spikes such as compactions.
+/// The test reports a leak if resource usage grows by more than this percentage.
+///
+/// The run is divided into periods, and the first is a warm-up. Growth is measured from the second
+/// period's median to the last period's median. Medians ignore brief spikes such as compactions.
 const MAX_GROWTH_PERCENT: u64 = 10;
 
 /// Settings for a soak test.

@@ -22,7 +22,8 @@ const RETRY_DELAY: Duration = Duration::from_millis(50);
 pub(crate) struct CloudClient {
     url: String,
     client: Client,
-    /// The contents of the credentials file when the provider was configured.
+    /// The simulated credentials: the contents of the `REHEARSAL_CREDENTIALS` file at the time when
+    /// the provider was configured. Calls fail once the file differs.
     key: Option<String>,
 }
 
@@ -133,8 +134,9 @@ impl CloudClient {
     }
 }
 
-/// Reads the file named by `REHEARSAL_CREDENTIALS`. Calls fail to authenticate unless the provider
-/// was configured with the file's current contents.
+/// Returns the currently valid credentials, which are the contents of the file named by
+/// `REHEARSAL_CREDENTIALS`. A provider that was configured with older contents fails to
+/// authenticate.
 fn current_key() -> Option<String> {
     std::fs::read_to_string(std::env::var_os("REHEARSAL_CREDENTIALS")?).ok()
 }

@@ -29,8 +29,8 @@ pub(crate) enum Fault {
     Hang,
     /// Returns a state that differs from the plan.
     Inconsistent,
-    /// Returns an error without applying the change, but includes the planned state, as the legacy
-    /// SDK does.
+    /// Fails without applying the change, but returns the planned state as if the change had been
+    /// applied. Providers built with Terraform's legacy SDK behave this way.
     FailWithPlan,
     /// Reports success, but leaves a value unknown.
     LeaveUnknown,
@@ -38,8 +38,8 @@ pub(crate) enum Fault {
     ReturnNull,
     /// Reports success and returns the prior state, without applying the change.
     Ignore,
-    /// Returns an error without applying the change, along with a state that lacks `secret`. With
-    /// this fault, changing `secret` requires a replacement.
+    /// Fails without applying the change, and returns an incomplete state that omits the `secret`
+    /// attribute. This fault also makes any change to `secret` require a replacement.
     FailWithPartialState,
 }
 

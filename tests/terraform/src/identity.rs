@@ -1,8 +1,9 @@
-//! Checks that Anneal stores and upgrades the Terraform resource identity of a `rehearsal_thing`.
+//! Checks that Anneal stores and upgrades resource identities. In Terraform's plugin protocol, an
+//! identity is versioned data that identifies an object and is stored next to its state.
 //!
-//! If `REHEARSAL_IDENTITY_VERSION` is set, a create returns an identity. Later plans, updates and
-//! deletes fail unless Anneal sends that identity back. The expected identity differs for each
-//! schema version, so these calls also fail if Anneal skips the upgrade.
+//! If `REHEARSAL_IDENTITY_VERSION` is set, creating a `rehearsal_thing` returns an identity. Later
+//! plans, updates and deletes fail unless Anneal sends that identity back. Each schema version
+//! expects a different identity, so these calls also fail if Anneal skips an upgrade.
 
 use anneal_terraform::value::{Type, Value, ValueExt as _};
 use anneal_terraform::wire::{

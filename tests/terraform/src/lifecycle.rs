@@ -61,8 +61,8 @@ fn encode(value: &Value, ty: &Type) -> Option<DynamicValue> {
 
 type ProviderResult<T> = Result<T, Vec<Diagnostic>>;
 
-/// Decodes a value from a request. Returns an error if the value is missing, which would crash a
-/// legacy SDK provider.
+/// Decodes a value from a request. An absent value is an error, rather than null, because an absent
+/// value would crash real providers built with Terraform's legacy SDK.
 fn decode(wire: Option<&DynamicValue>, ty: &Type) -> ProviderResult<Value> {
     let wire = Some(wire.ok_or_else(|| {
         error_diagnostic("missing value: expected at least an encoded null", None)
@@ -528,10 +528,11 @@ impl Provider {
     }
 }
 
-/// Returns whether an update sends the write-only `password` argument to the cloud. Normally, a
-/// configured password is always sent. In the `keep_password` mode, it is sent only if `value`
-/// changes too. This imitates real providers, which pair a write-only argument with a version
-/// argument.
+/// Returns whether an update sends the write-only `password` argument to the cloud.
+///
+/// By default, a configured password is always sent. Real providers send a write-only argument only
+/// when a companion version argument changes. The `keep_password` mode imitates them, with `value`
+/// as the version.
 fn sends_password(config: &Value, prior: &Value, planned: &Value) -> bool {
     !config.get("password").is_none_or(Value::is_null)
         && (mode() != "keep_password" || prior.get("value") != planned.get("value"))

@@ -29,7 +29,8 @@ impl OtherUser {
         fs::set_permissions(home.path(), Permissions::from_mode(0o755))
             .expect("the permissions can be set");
         let binary_path = home.path().join("anneal");
-        // Other users may not have access to the build directory.
+        // Link or copy the binary to a world-readable directory, because the other user may not be
+        // able to access the build directory.
         if fs::hard_link(binary(), &binary_path).is_err() {
             write_executable(&binary_path, fs::read(binary()).expect("the binary"));
         }

@@ -186,8 +186,9 @@ fn objects_created_after_backup_are_adopted_not_recreated() {
     cluster.anneal().ok(&restore);
     cluster.members[0].restart_with_data_dir(fresh, Vec::new());
     assert!(is_paused(&cluster));
-    // Preview the adoption now, before the stack is submitted to the restored cluster. The preview
-    // after the submission must show the same actions.
+    // `up --adopt --preview` must show which existing objects would be adopted, although the
+    // restored cluster does not know the stack yet. A later preview, after the submission, must
+    // show the same actions.
     let new = cluster.dir().join("new.yaml");
     let new = new.to_str().expect("a UTF-8 path");
     let preview = ["up", "new", "-f", new, "--adopt", "--preview"];
@@ -251,8 +252,8 @@ fn cluster_recovers_from_single_survivor() {
     assert!(Path::new(summary["before"].as_str().expect("a path")).exists());
     cluster.members[2].restart();
     assert!(is_paused(&cluster));
-    // The recovered cluster does not know yet whether the interrupted create in `slow` took effect.
-    // An update with `--adopt` must be accepted anyway.
+    // The stack `slow` had a create in progress when the old cluster was lost, and the outcome is
+    // still unknown. That must not prevent an update with `--adopt`.
     let again = ["stack", "update", "slow", "-f", slow, "--adopt"];
     cluster.anneal().ok(&again);
     let pending = pending_actions(&cluster);
@@ -379,8 +380,8 @@ fn recovery_is_rejected_while_original_cluster_is_healthy() {
             }
         },
     );
-    // Resuming the restored cluster is rejected, because both clusters would manage the same
-    // objects.
+    // The original cluster is still running, so the restored cluster must refuse to resume.
+    // Otherwise both clusters would manage the same objects.
     let restored = Anneal::against(cluster.members[4].address(), cluster.dir());
     eventually(
         "resuming the restored cluster is rejected",

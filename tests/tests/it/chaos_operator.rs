@@ -18,8 +18,10 @@ use serde_json::json;
 
 const STACK: &str = "s";
 
-/// The resource under test. The number in the name must be odd: the chaos templates look up only
-/// odd-numbered objects by name, and a restored cluster needs such a lookup to adopt an object.
+/// Name of the resource under test, which must end in an odd digit.
+///
+/// The template generator configures a lookup by name only for such resources. A restored cluster
+/// needs that lookup to find and adopt the existing object.
 const RESOURCE: &str = "r1";
 
 struct Fixture {
@@ -110,9 +112,10 @@ async fn adopted_object_that_needs_replacement_is_marked() {
     let mut fixture = Fixture::start();
     let anneal = fixture.cluster.anneal();
 
-    // Make all creates fail until the backup is taken, so that the backup contains the instance but
-    // no object. The object is created afterwards. The restored cluster finds that object by its
-    // ownership tag and adopts it, even though the object no longer matches the template.
+    // Take a backup that knows the instance but not its object. To do so, make all creates fail
+    // until the backup is taken, and let the create succeed afterwards. The restored cluster later
+    // finds the object by its ownership tag and adopts it, although the object no longer matches
+    // the template.
     let throttled = Behaviour {
         throttle: 1_000,
         ..Behaviour::reliable()

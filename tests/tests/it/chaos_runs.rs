@@ -70,8 +70,8 @@ async fn short_run(
         );
     }
     let all = report.all_operations();
-    // This threshold does not depend on machine speed. At least three times, the run waits until 8
-    // more writes have been acknowledged, so at least 24 succeed.
+    // Even a slow machine reaches this count. The run waits for 8 more acknowledged writes at least
+    // three times, so at least 24 writes succeed.
     assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     let deletions = &report.ruling.deletions;

@@ -168,8 +168,9 @@ async fn plan_that_always_replaces_needs_approval_for_each_replacement() {
     let cluster = Cluster::start_with(plugins.variables(), 1, &[]);
     let anneal = cluster.anneal().with_variables(plugins.variables());
     let cloud = start_cloud(&cluster);
-    // With the `forget_place` fault, the provider omits `place` when it reads the object. That
-    // attribute cannot be updated in place, so every plan replaces the object.
+    // Make the provider demand a needless replacement. With the `forget_place` fault, reads omit
+    // the immutable attribute `place`. The attribute then looks changed, so every plan replaces the
+    // object.
     let template = json!({
         "heat_template_version": "2021-04-16",
         "providers": {

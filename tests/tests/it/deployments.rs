@@ -107,9 +107,11 @@ impl World {
         response.await.unwrap_or_default()["server"]["status"].clone()
     }
 
-    /// Waits until the API offers exactly the `expected` software configs to a server's agent, and
-    /// returns the last config. Each entry has the form `NAME ACTION`. `path` holds the URL path
-    /// and the JSON pointer to the list in the response.
+    /// Polls the API as a server's deployment agent would, until the response lists exactly the
+    /// `expected` software configs. Returns the last config.
+    ///
+    /// Each `expected` entry has the form `NAME ACTION`, such as `app CREATE`. `path` is `(URL
+    /// path, JSON pointer to the list in the response)`.
     async fn published_at(&self, path: (&str, &str), expected: &[&str]) -> Value {
         let (url, pointer) = (self.url(path.0), path.1);
         eventually_async(&format!("the agent sees {expected:?}"), async || {
@@ -230,8 +232,8 @@ async fn deployments_run_in_order_while_the_server_runs_and_survive_crashes() {
     let first = world.published(&["addon SUSPEND", "app RESUME"]).await;
     assert_eq!(world.nova(Method::GET, &id).await, "ACTIVE");
     world.signal(&first, 0).await;
-    // Expect RESUME for `addon`, not UPDATE. `addon` uses an output of `app`, so UPDATE would mean
-    // that resuming `app` had changed that output.
+    // Resuming `app` must not change its outputs. `addon` uses one of them, so a change would show
+    // up here as `addon UPDATE` instead of `addon RESUME`.
     world.published(&["addon RESUME", "app RESUME"]).await;
     world.change(Method::POST, by_name, json!({})).await;
     world.until("s", "RESUME_COMPLETE").await;

@@ -140,8 +140,9 @@ fn staged_change_survives_leader_kill() {
     let template = json!({"heat_template_version": "2021-04-16", "resources": resources});
     fs::write(cluster.dir().join("large.json"), template.to_string()).expect("a template");
     let anneal = cluster.anneal();
-    // The large stack is written in many log entries, and the test counts entries to see how far
-    // the write has got. Engine registrations also add entries, so wait for them first.
+    // The test measures the progress of the large submission by counting log entries. Engine
+    // registrations also append entries and would distort the count, so wait for them to finish
+    // first.
     eventually("all engines are registered", TEST_TIMEOUT, || {
         let engines = anneal.json(&["engine", "list"])?;
         let is_complete = engines.as_array().is_some_and(|it| it.len() == 3);

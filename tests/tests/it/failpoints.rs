@@ -19,12 +19,12 @@ const LOG_POINTS: [&str; 4] = [
     "log_before_answer",
 ];
 
-/// Number of batched log writes to allow before the crash, enough for some changes to be
-/// acknowledged.
+/// Number of write batches that the Raft log completes before the failpoint crashes the member.
+/// Large enough that some changes are acknowledged before the crash.
 const GROUPS: u32 = 40;
 
-/// Number of changes to submit. Writing this many takes more than `GROUPS` log writes, so the
-/// member always reaches the failpoint and crashes.
+/// Number of changes to submit. The failpoint crashes the member after `GROUPS` log writes, and
+/// this many changes always need more writes than that.
 const CHANGES: usize = 200;
 
 /// A single-member cluster and the names of the stacks whose creation was acknowledged.

@@ -21,8 +21,10 @@ const POINTS: [&str; 6] = [
     "rows_written",
 ];
 
-/// Returns how many times the member passes the failpoint before it panics. Vote failpoints must
-/// fire at once, because the only member of a cluster saves its vote just once, at startup.
+/// Returns how many hits of the failpoint `point` to ignore before panicking.
+///
+/// Returns 0 for the failpoints on saving a Raft vote. A single-member cluster saves its vote only
+/// once, at startup, so no second hit would occur.
 fn hits_before_panic(point: &str) -> u32 {
     if point.starts_with("vote") { 0 } else { 6 }
 }

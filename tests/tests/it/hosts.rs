@@ -75,7 +75,8 @@ fn machine_id_is_hidden_but_legacy_host_id_is_kept() {
         "{found:?}"
     );
 
-    // Simulate a member of the first release, which used the unmodified machine id as its host id.
+    // Anneal's first release used the machine id itself as the host id, instead of deriving a
+    // different value. Simulate such a member by passing the machine id as `--host-id`.
     let page = machine.path("page");
     fs::write(machine.path("one.yaml"), TEMPLATE.replace("PATH", &page)).expect("a template");
     let before = machine.launch("early", &[], &["--host-id", &id]);

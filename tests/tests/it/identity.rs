@@ -133,8 +133,9 @@ fn an_object_of_two_identical_commands_is_deleted_with_the_last() {
     up(&cluster, "two", json!({"row": row}));
     delete(&cluster, "one");
     assert!(path.exists());
-    // A rename without `moved` creates a new resource and then deletes the old resource. Both refer
-    // to the same file, which must survive that delete.
+    // Rename the resource without declaring the rename with `moved`. Anneal then creates `renamed`
+    // and deletes `row`. Both resources refer to the same file, so the delete must not remove the
+    // file.
     up(&cluster, "two", json!({"renamed": row}));
     assert!(path.exists());
     delete(&cluster, "two");
@@ -250,8 +251,9 @@ fn forced_delete_removes_plain_files_of_its_own_stack() {
     resources["file"]["depends_on"] = json!("top");
     resources["top"] = forced_directory(&top);
     up(&cluster, "site", resources);
-    // Move `top` elsewhere, but keep the file declared at its old path. Anneal then has no reason
-    // to delete the file itself, so only the forced deletion of the old directory can remove it.
+    // Check that deleting the old directory also deletes the file inside it. Move `top` elsewhere,
+    // but keep the file declared at its old path, so that Anneal does not delete the file
+    // separately.
     let mut remaining = file(&top.join("page"), "text");
     remaining["top"] = forced_directory(&cluster.dir().join("elsewhere"));
     remaining["file"]["drift"] = json!("report");

@@ -25,8 +25,8 @@ resources:
 /// Flags that effectively remove the limit on template evaluation steps. The template from `slow`
 /// then keeps compiling until it is cancelled.
 const NO_STEP_LIMIT: [&str; 2] = ["--max-template-steps", "1000000000000"];
-/// `(duration, ticks)` for deciding whether a member is busy. The member's CPU time over `duration`
-/// is compared with `ticks`, where a tick is 10 ms.
+/// The threshold for considering a member idle, as `(duration, ticks)`. An idle member uses fewer
+/// than `ticks` of CPU time during `duration`. A tick is 10 ms.
 const WINDOW: (Duration, u64) = (Duration::from_millis(500), 10);
 
 fn stack(namespace: &str, name: &str) -> StackName {
@@ -180,8 +180,8 @@ fn expansion_by_the_leader_fails_the_group_when_it_exceeds_the_step_limit() {
         result.code != 0 && output.contains("more than 100000 steps"),
         "{output}"
     );
-    // This stack output is too expensive to evaluate on an async worker thread. The member must
-    // still return its value, by evaluating it on a separate thread.
+    // Check that an expensive stack output is still returned. The member evaluates such an output
+    // on a separate thread instead of an async worker thread.
     let shown = anneal.json(&["stack", "show", "s"]).unwrap().to_string();
     assert!(shown.contains("4999950000"), "{shown}");
 }
@@ -241,9 +241,11 @@ fn stalled_uploads_block_no_other_namespace() {
     assert!(stalled.iter().all(|upload| !upload.is_finished()));
 }
 
-/// Starts three members, submits a template that takes hours to compile, and waits until the leader
-/// is compiling. The client first connects to member `(leader + offset) % 3`, and can fail over to
-/// any other.
+/// Starts three members and keeps the leader busy with a template that takes hours to compile.
+/// Returns the cluster, the leader's index and the pending submission.
+///
+/// `offset` selects the member that receives the submission: 0 for the leader, 1 or 2 for a
+/// follower. The client can fail over to the other members.
 fn compiling_cluster(runtime: &Runtime, offset: usize) -> (Cluster, usize, Submitting) {
     let cluster = Cluster::start(3, &NO_STEP_LIMIT);
     let leader = cluster.leader();
@@ -275,9 +277,9 @@ fn submission_is_not_sent_again_after_the_leader_died_compiling_it() {
 #[test]
 fn submission_is_sent_again_after_a_failure_that_it_cannot_have_caused() {
     let runtime = Runtime::new().unwrap();
-    // Each case is (member that receives the request, member to signal, signal), with members
-    // counted from the leader. The leader shuts down or freezes, or the follower that forwarded the
-    // request is killed.
+    // The member at `offset` receives the request, and the member at `victim` gets `signal`. For
+    // both, 0 is the leader and 1 is a follower. So either the leader shuts down or freezes, or the
+    // follower that forwarded the request is killed.
     for (offset, victim, signal) in [
         (0, 0, Signal::TERM),
         (0, 0, Signal::STOP),

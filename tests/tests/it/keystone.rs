@@ -182,8 +182,9 @@ fn stacks_use_submitter_credentials_even_after_token_expires() {
     let trusts = cloud.inventory()["trusts"].clone();
     assert_eq!(trusts.as_array().map(Vec::len), Some(1), "{trusts}");
 
-    // Expire all tokens, then delete the network outside Anneal. The member must use the user's
-    // Keystone trust (delegated access) to recreate the network in the user's project.
+    // Check that drift repair works after the user's token has expired. Delete the network outside
+    // Anneal. The member must recreate it in the user's project, using the access that the user
+    // delegated through a Keystone trust.
     cloud.expire_tokens();
     let admin = KeystoneUser::log_in(&cloud, "admin", address);
     let (id, _) = &created[0];

@@ -85,8 +85,8 @@ fn oversized_template_is_rejected_and_cluster_survives() {
         panic!("{error:?}");
     };
     assert_eq!(rejection.reason, "no_memory", "{rejection}");
-    // The rejection must be quick. The client sends the template's size first, so the member can
-    // refuse without receiving the content.
+    // The member must reject the template quickly, without waiting for the upload. This is possible
+    // because the client sends the template's size before its content.
     assert!(started.elapsed() < TEST_TIMEOUT, "{:?}", started.elapsed());
     for member in &mut cluster.members {
         assert!(!member.has_exited(), "{}", member.log());

@@ -103,8 +103,8 @@ fn removed_member_exits_with_explanation_even_after_restart() {
     let mut cluster = Cluster::start(3, &[]);
     let leader = cluster.leader();
     let follower = (leader + 1) % 3;
-    // Remove both a follower and the leader, because the two cases differ. A leader first hands
-    // over leadership, while a follower gets no notice of its removal.
+    // Test the removal of both roles. A leader hands over leadership before it is removed. A
+    // follower is removed without being notified.
     let removed = [follower, leader];
     for member in removed {
         let id = id_of(&cluster, member);

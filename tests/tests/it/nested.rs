@@ -212,8 +212,9 @@ fn scaling_policy_signal_respects_group_limits() {
         anneal.ok(&["resource", "signal", "scaled", "more"]);
         wait_for_group(count);
     }
-    // The group must keep its three members. Resubmitting the template does not reset its size, and
-    // the `less` signal is ignored because that scaling policy is still in its cooldown period.
+    // Neither of these commands may shrink the group from three members. Resubmitting the template
+    // keeps the scaled size. The scale-down policy `less` ignores the signal, because its cooldown
+    // period has not ended.
     anneal.ok(&["stack", "update", "scaled", "-f", &template]);
     anneal.ok(&["resource", "signal", "scaled", "less"]);
     wait_for_group(3);

@@ -29,9 +29,9 @@ impl ObjectDirectory {
             fs::create_dir_all(OBJECTS_ROOT).expect("a directory below /tmp");
             let lock = File::open(OBJECTS_ROOT).expect("the directory was just created");
             flock(&lock, FlockOperation::LockExclusive).expect("a lock on a directory");
-            // The previous lock holder may have removed the directory while this process was
-            // waiting. A lock on the removed directory protects nothing, so retry unless the path
-            // still has the locked inode.
+            // While this process waited for the lock, the previous holder may have removed the
+            // directory. A lock on a removed directory excludes nobody. Retry unless the path still
+            // refers to the inode that was locked.
             let is_current = fs::metadata(OBJECTS_ROOT).is_ok_and(|now| {
                 let lock = lock.metadata().expect("an open directory");
                 (now.dev(), now.ino()) == (lock.dev(), lock.ino())
@@ -80,16 +80,20 @@ impl Drop for ObjectDirectory {
 struct Recording {
     member: Option<MemberProcess>,
     listen: String,
-    /// The recording's directory. Contains `data/` and `said.json`, which holds the release's
-    /// output for each stack just before shutdown. Some recordings also have `world/` (the objects
-    /// that existed at that time) and `host/` (the providers' records of those objects).
+    /// The directory with the files saved from the earlier release.
+    ///
+    /// `data/` is the member's data directory. `said.json` holds that release's output for each
+    /// stack, taken just before shutdown. The optional `world/` holds the objects that existed at
+    /// that time, and the optional `host/` holds the providers' records of them.
     home: PathBuf,
     recorded_output: Map<String, Value>,
 }
 
-/// Runs `test` on the data directories saved from earlier releases, each time with an empty object
-/// directory. `with_busy` selects either the data directories that contain the `BUSY` stack, or all
-/// others.
+/// Runs `test` on each data directory that was saved from an earlier release. Each run starts with
+/// an empty object directory.
+///
+/// If `with_busy` is true, uses only the directories that contain the `BUSY` stack, whose actions
+/// were interrupted. Otherwise uses only the other directories.
 fn for_each_recording(with_busy: bool, test: impl Fn(&mut Recording, &ObjectDirectory)) {
     let objects = ObjectDirectory::lock();
     let mut count = 0;
@@ -164,8 +168,9 @@ impl Recording {
     }
 }
 
-/// Collects the values in `old` that are missing or different in `new`. Additional fields and
-/// reworded reasons are allowed.
+/// Compares an earlier release's JSON output (`old`) with the current output (`new`), and adds each
+/// missing or changed value to `mismatches`. New fields are allowed, and so is a different text in
+/// a `reason` field.
 fn collect_differences(path: &str, old: &Value, new: &Value, mismatches: &mut Vec<String>) {
     match (old, new) {
         (Value::Object(old), Value::Object(new)) => {
@@ -217,8 +222,8 @@ fn assert_output_unchanged(recording: &mut Recording) {
     let anneal = recording.start(&["--capacity", "0"]);
     let mut mismatches = Vec::new();
     for (stack, old) in &recording.recorded_output {
-        // Skip stacks that were still converging, because they kept changing after their output was
-        // recorded.
+        // Skip stacks that were still converging when the earlier release's CLI output was saved.
+        // They changed afterwards, so that output does not match the saved data directory.
         if old["stack"]["status"] != "converging" {
             collect_differences(stack, old, &stack_snapshot(&anneal, stack), &mut mismatches);
         }
@@ -243,8 +248,9 @@ fn cleanly_stopped_directory_is_unchanged_and_still_works() {
             assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
         }
 
-        // The resource groups in `pools` were changed by a removal policy and a scaling signal. An
-        // update must preserve their members, and so must create no new revision.
+        // Under the earlier release, a removal policy and a scaling signal changed the members of
+        // the resource groups in the stack `pools`. Resubmitting the template must keep those
+        // members, so the revision must not change.
         if let Some(old) = recording.recorded_output.get("default/pools") {
             let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
             let revision = &updated.expect("an update")["revision"];
@@ -319,9 +325,11 @@ fn killed_directory_finishes_work_without_loss_or_duplicates() {
     });
 }
 
-/// Rebuilds the external objects that match the saved data directory, as of the time at which its
-/// member was killed. Creates each object that the state lists as present, and assumes that
-/// interrupted creates had no effect.
+/// Recreates the objects that existed when an earlier release's member was killed and its data
+/// directory was saved.
+///
+/// Creates each object that the saved state lists as present. Creates that were still running are
+/// assumed to have had no effect.
 fn reconstruct_objects(recording: &mut Recording, objects: &ObjectDirectory) {
     let short = ["--engine-heartbeat", "300ms", "--engine-lease", "1s"];
     let anneal = recording.start(&[&["--capacity", "0"], &short[..]].concat());

@@ -84,8 +84,9 @@ fn restore_warns_about_certificates_and_revokes_them_on_request() {
     let revoking = [&key[..], &["--revoke-certificates"]].concat();
     restore(&mut cluster, "revoked", &revoking);
     wait_for_whoami(&admin, "issued before the cluster was restored");
-    // Retry until a new certificate is accepted. Certificate timestamps have a resolution of one
-    // second, so a certificate issued in the same second as the restore is still rejected.
+    // The cluster now rejects certificates issued before the restore. Certificate timestamps have
+    // one-second resolution, so a new certificate from the same second is rejected too. Keep
+    // renewing until a certificate is accepted.
     let variables = cluster.credentials().expect("certificates").variables();
     let (_, certificate) = &variables[1];
     let name = std::path::Path::new(certificate).file_stem();
@@ -110,8 +111,8 @@ fn objects_created_after_the_backup_are_adopted_or_announced() {
         let overrides = json!({"body": body, "find": {"path": "?tag={instance}"}});
         service.resource("tagged", name, overrides)
     };
-    // Let another stack create an object with the name `twin`. The resource `twin` must not adopt
-    // that object later, because its ownership tag differs.
+    // Create a decoy: an object named `twin` that belongs to another stack. The decoy has a
+    // different ownership tag, so the resource `twin` must not adopt it later.
     let file = write_template(&cluster, "old", &json!({"first": tagged("twin")}));
     anneal.ok(&["up", "old", "-f", &file]);
     let resources = json!({

@@ -28,8 +28,9 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
     create(&cluster, "before");
     let leader = cluster.leader();
     let lagging = (leader + 1) % 3;
-    // Take the copy of the data directory that is restored below. The member is already the leader
-    // and is idle, so the copy has the current Raft term and lacks only later entries.
+    // Copy the leader's data directory, to restore it later as an outdated copy. The member has
+    // already been elected and is idle. The copy therefore has the current Raft term, and lacks
+    // only the entries written from now on.
     let old = cluster.dir().join("old");
     copy(cluster.members[leader].data_dir(), &old);
     cluster.members[lagging].kill();
@@ -40,10 +41,10 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
     fs::remove_dir_all(&directory).expect("the data directory can be removed");
     fs::rename(&old, &directory).expect("the copy replaces the data directory");
     cluster.members[leader].restart();
-    // The member now runs on an outdated copy of its data, and may either exit or rejoin. If its
-    // last messages reached its peers before it was killed, it detects the data loss and exits.
-    // Otherwise the loss looks like a crash during a write, and it fetches the missing entries from
-    // a peer.
+    // The member has lost log entries that it once had, and two outcomes are valid. If its peers
+    // received its last messages before the kill, the member detects the loss and exits. Otherwise
+    // the loss looks like a crash during a write, so the member rejoins and fetches the entries
+    // from a peer.
     let rejoined = eventually("the member exits or rejoins", TEST_TIMEOUT, || {
         let member = &mut cluster.members[leader];
         match member.exit_status() {
@@ -58,8 +59,9 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
         }
     });
     if rejoined {
-        // Kill the third member, the only one that neither lagged nor lost data. The acknowledged
-        // write then survives only if the old leader really recovered it.
+        // Check that the old leader has really recovered the acknowledged write. Kill the third
+        // member, which is the only other member that has the write. The indexes sum to 3, so the
+        // subtraction gives its index.
         cluster.members[3 - leader - lagging].kill();
     }
 

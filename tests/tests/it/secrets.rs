@@ -111,8 +111,8 @@ fn template(url: &str, user_dir: &Path) -> Value {
             } },
             "talkative": { "type": "Anneal::Command", "properties": {
                 "create": with_secret("echo SECRET is wrong >&2; exit 1"),
-                // If a member restarts while the create is being retried, Anneal probes the object
-                // with this command. Exit code 1 reports that the object does not exist.
+                // A member restart can interrupt the create. Anneal then runs `read` to find out
+                // whether the object exists, and exit code 1 means that it does not.
                 "read": "exit 1",
             } },
         },
@@ -202,7 +202,8 @@ fn encryption_key_mismatch_is_logged_and_raises_alarm() {
     fs::write(file("clusters"), &cluster_key).expect("a key");
     fs::write(file("other"), &other).expect("a key");
     let mut cluster = Cluster::start(1, &["--encryption-key-file", &file("clusters")]);
-    // Add learners, so that the first member remains the leader.
+    // Add a member with the wrong key and a member with no key. Both join as learners, so that the
+    // first member remains the leader.
     cluster.add(&["--learner", "--encryption-key-file", &file("other")]);
     cluster.add(&["--learner"]);
     let wait_for_log = |member: usize, expected: &str| {

@@ -53,8 +53,10 @@ impl Collector {
         self.0.lock().expect("no panic").extend(spans);
     }
 
-    /// Waits until the span `name` of `trace` has arrived. Returns that span and a list of names:
-    /// its own, its parent's, and so on. The list stops before the span whose id is `root`.
+    /// Waits until the collector has received the span `name` of `trace`, and its ancestors.
+    ///
+    /// Returns the span and the chain of span names from that span upwards. The chain ends just
+    /// below the span whose id is `root`.
     fn wait_for_ancestry(&self, name: &str, trace: &str, root: &str) -> (Span, Vec<String>) {
         eventually(&format!("a span `{name}` in {trace}"), TEST_TIMEOUT, || {
             let spans = self.0.lock().expect("no panic");

@@ -214,7 +214,8 @@ fn worker_fails_over_when_its_member_is_killed() {
     let mut shop = Shop::start(3);
     let worker = shop.start_worker();
     shop.start_blocking_create("go");
-    // The worker connects to the first endpoint in its list.
+    // Kill the member that the worker is connected to. This is member 0, because the worker uses
+    // the first endpoint in its list.
     shop.cluster.members[0].kill();
     let anneal = shop.cluster.anneal();
     eventually(
@@ -255,8 +256,8 @@ fn worker_finishes_running_calls_before_shutdown() {
     });
     fs::write(shop.path("go"), "").expect("a file");
     worker.shut_down();
-    // Convergence proves that the worker reported its result before it exited. Without that result,
-    // Anneal would need another worker to read the invoice's state, and none is running.
+    // The stack can converge only if the worker reported its result before exiting. Otherwise
+    // Anneal would need a worker to check whether the invoice exists, and no worker is running.
     shop.wait_until_converged();
     assert_eq!(shop.journal(), ["made bill"]);
 }

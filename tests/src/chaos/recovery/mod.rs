@@ -1,11 +1,12 @@
-//! Measures recovery times after a member is killed, frozen or partitioned.
+//! Measures recovery times after a member is lost: killed, frozen or partitioned.
 //!
-//! A provider call's fencing token is the log index of its assignment. If that index is higher than
-//! any surviving member had when the member was lost, the assignment was committed after the loss.
-//! The call's arrival time is then an upper bound on when the cluster resumed committing.
+//! The first measurement is how soon the cluster commits again. Each provider call carries the log
+//! index of its assignment as a fencing token. A token beyond the end of the survivors' logs at the
+//! time of the loss proves a new commit. That call's arrival time is an upper bound for the
+//! recovery.
 //!
-//! The lost member's in-flight actions are tracked through a survivor's replica, to tell actions
-//! with a valid reason to wait from those that should be reassigned immediately.
+//! The second measurement is how soon the lost member's running actions are reassigned. The harness
+//! polls a surviving member, which also shows whether an action has a valid reason to wait.
 
 mod watch;
 
@@ -49,8 +50,8 @@ pub(crate) struct Loss {
     pub(crate) at_us: u64,
     /// Whether the member was the leader.
     pub(crate) led: bool,
-    /// The highest log index on any remaining member when this member was lost. Assignments with a
-    /// higher index were committed after the loss.
+    /// The end of the log at the moment this member was lost, taken as the highest index on any
+    /// surviving member. An assignment with a higher index must have been committed after the loss.
     pub(crate) floor: u64,
     /// The actions that the member had in flight.
     pub(crate) held: Vec<InterruptedAction>,
@@ -62,7 +63,8 @@ pub(crate) struct InterruptedAction {
     pub(crate) stack: String,
     pub(crate) resource: String,
     pub(crate) instance: u64,
-    /// The state changes observed since the loss.
+    /// Each change in the action's recovery state since its member was lost, with the time at which
+    /// the change was observed.
     pub(crate) sights: Vec<Observation>,
     /// Whether tracking finished: the action was reassigned, no longer needed recovery, or reached
     /// the tracking time limit.
@@ -83,8 +85,8 @@ pub(crate) enum RecoveryState {
     /// The action is still assigned to the lost member, because that member's lease has not expired
     /// yet.
     Held,
-    /// The interrupted action left the object in an unknown state. The cluster should now assign a
-    /// probe to read the actual state.
+    /// Recovery is due but has not started. The object's state is unknown, and the cluster should
+    /// now assign an engine to read that state.
     Owed,
     /// The action was reassigned to an engine.
     Acted {
@@ -93,7 +95,7 @@ pub(crate) enum RecoveryState {
     },
     /// The lost member reported its result in time, so the action needs no recovery.
     Reported,
-    /// The action is waiting for a valid reason.
+    /// The action has not been reassigned yet, but the delay is legitimate. Holds the reason.
     Waits(WaitReason),
 }
 
@@ -107,13 +109,14 @@ pub(crate) enum WaitReason {
     BackingOff,
     /// A dependency's state is also unknown and must be probed first.
     LookOrder,
-    /// An interrupted create is waiting for the resource's dependencies to settle. The create will
-    /// then be resent with the same idempotency key.
+    /// An interrupted create must wait until the resource's dependencies have reached their desired
+    /// state. Anneal then resends the create with the same idempotency key.
     Requires,
-    /// The object's state has been read, but is not final: the lost member's provider call could
-    /// still take effect.
+    /// Anneal has read the object's state, but cannot rely on the result yet. The provider call
+    /// that the failed member started could still take effect.
     LateEffect,
-    /// The resource is on hold until an operator resolves it.
+    /// The action cannot continue until an operator intervenes, for example by stating whether the
+    /// object exists.
     OnHold,
 }
 
@@ -139,8 +142,8 @@ pub(crate) enum RecoveryOutcome {
     /// The action had to wait for the given reason, and was reassigned this many milliseconds after
     /// the member was lost.
     Delayed(WaitReason, u64),
-    /// The action needed no recovery. Its result reached the cluster before the member was lost, or
-    /// at least before the member's lease expired.
+    /// The action needed no recovery, because the failed member's result reached the cluster before
+    /// that member's lease expired.
     Reported,
     /// The action had no reason to wait, but was still not reassigned when tracking timed out.
     Never,
@@ -151,11 +154,12 @@ pub(crate) enum RecoveryOutcome {
 /// Recovery measurements for all lost members.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Recoveries {
-    /// Time from the loss of a leader until the first call for an assignment committed after the
-    /// loss, in milliseconds.
+    /// How long the cluster took to resume work after each leader failure, in milliseconds, by kind
+    /// of failure. Work counts as resumed when the cloud receives a call that was assigned after
+    /// the failure.
     pub(crate) leaders: BTreeMap<LossKind, Vec<u64>>,
-    /// Outcomes of interrupted actions, keyed by the kind of loss and whether the member was the
-    /// leader.
+    /// How each action recovered after the member that was running it failed. The key is `(how the
+    /// member failed, whether the member was the leader)`.
     pub(crate) actions: BTreeMap<(LossKind, bool), Vec<RecoveryOutcome>>,
 }
 
@@ -204,8 +208,10 @@ pub(crate) fn recoveries<'a>(
 }
 
 impl InterruptedAction {
-    /// Classifies how the action recovered. `called` is the number of milliseconds between the loss
-    /// and the resource's first call under a new assignment.
+    /// Classifies how the action recovered after its member was lost.
+    ///
+    /// `called` is when the cloud received the resource's first call under a new assignment, in
+    /// milliseconds since the loss. `None` if no such call arrived.
     fn outcome(&self, called: Option<u64>) -> RecoveryOutcome {
         let seen = |wanted: fn(&RecoveryState) -> bool| {
             let found = self.sights.iter().find(|sight| wanted(&sight.standing));

@@ -26,8 +26,10 @@ const LOCAL: Read = Read {
     show_secrets: false,
 };
 
-/// A client for the most up-to-date member that remains after another member is lost. `log_end` is
-/// the highest log index on any remaining member.
+/// The member from which the harness observes the recovery after another member fails.
+///
+/// `client` connects to the most up-to-date surviving member. `log_end` is the highest log index on
+/// any surviving member.
 pub(crate) struct Survivor {
     pub(crate) client: Client,
     pub(crate) log_end: u64,
@@ -77,8 +79,9 @@ impl Survivor {
     }
 }
 
-/// Polls until every interrupted action is reassigned or needs no recovery, for at most
-/// [`TRACKING_LIMIT`]. `since` is the time of the loss.
+/// Tracks the actions that a failed member was running, by polling a surviving member. Stops when
+/// every action is reassigned or needs no recovery, or after [`TRACKING_LIMIT`]. `since` is the
+/// time at which the member failed.
 pub(crate) async fn watch(survivor: Survivor, mut loss: Loss, since: Instant) -> Loss {
     while since.elapsed() < TRACKING_LIMIT && loss.held.iter().any(|held| !held.to_the_end) {
         // A failed read is retried on the next poll.
@@ -133,10 +136,11 @@ impl InterruptedAction {
     }
 }
 
-/// Derives the recovery state of an interrupted action from the status of its resource.
+/// Determines how far an interrupted action has recovered, from its resource's status `row`.
 ///
-/// `lost` is the id of the lost member. `left` says whether that member's original assignment has
-/// already ended. If so, an assignment to the same member is new, and counts as a reassignment.
+/// `lost` is the id of the failed member that was running the action. `left` is true once that
+/// original assignment has ended. From then on, even an assignment to `lost` counts as a
+/// reassignment.
 fn recovery_state(
     instance: u64,
     row: Option<&v1::Resource>,

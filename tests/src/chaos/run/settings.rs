@@ -24,11 +24,11 @@ pub struct Settings {
     pub learners: usize,
     /// Number of stacks, each with its own client.
     pub stacks: usize,
-    /// Number of writes that each client may send in each step of a fault (injection, hold and
-    /// recovery).
+    /// Limits each client to this many writes in each of a fault's three steps: injection, waiting
+    /// and recovery.
     ///
-    /// If `None`, clients write continuously and a fault-free period precedes each fault. Faults
-    /// that rely on the load to trigger a failpoint or a disk error require this mode.
+    /// If `None`, clients write continuously, and a fault-free period precedes each fault. Some
+    /// faults require `None`, because they need steady writes to reach a failpoint or a disk error.
     pub writes_per_step: Option<u32>,
     /// Engine lease in milliseconds. The members' other timeouts are derived from the lease.
     pub lease_ms: u64,
@@ -102,8 +102,8 @@ impl Settings {
                 Some(_) => {}
             }
         }
-        // Upgrade faults are always included, because they are the purpose of a run with two
-        // builds.
+        // Keep the upgrade and downgrade faults even if `only` does not list them. They are
+        // possible only when the run uses the previous release, and are the purpose of such a run.
         let asked = |kind: &FaultKind| {
             kind.needs().contains(&Requirement::Released)
                 || self.only.iter().any(|name| kind.name() == name)
@@ -158,9 +158,10 @@ impl Settings {
         })
     }
 
-    /// Returns the timeout for a step that should finish within `limit`. Runs with bounded load get
-    /// a much longer timeout that only catches hangs, because they must pass on arbitrarily slow
-    /// machines.
+    /// Returns the timeout for a step that normally finishes within `limit`.
+    ///
+    /// Runs that set `writes_per_step` must pass on arbitrarily slow machines. They use the much
+    /// longer `HANG_GUARD` instead, which only a hang exceeds.
     pub(in crate::chaos) fn time_limit(&self, limit: Duration) -> Duration {
         match self.writes_per_step {
             Some(_) => HANG_GUARD,
@@ -182,15 +183,16 @@ impl Settings {
         self.election_max_ms() + SLACK_MS
     }
 
-    /// Returns the time limit for probing and reassigning the actions of a lost engine. Set `led`
-    /// if the lost member was the leader.
+    /// Returns how soon after a member fails the cluster must probe and reassign that member's
+    /// actions, in milliseconds. Set `led` if the member was the leader, which adds time for an
+    /// election.
     pub(in crate::chaos) fn engine_bound_ms(&self, led: bool) -> u64 {
         let election_ms = if led { self.election_max_ms() } else { 0 };
         self.lease_ms + self.margin_ms() + SLACK_MS + election_ms
     }
 
-    /// Returns the time after which a silent engine's lease has expired and its work has been
-    /// reassigned.
+    /// Returns how long to wait for the cluster to expire an unresponsive engine's lease and
+    /// reassign its work: twice the lease duration.
     pub(in crate::chaos) fn lease_expiry_wait(&self) -> Duration {
         Duration::from_millis(self.lease_ms * 2)
     }

@@ -2,11 +2,13 @@
 
 use super::{Budget, Entry, Linearizability, Model, check};
 
-/// Shrinks the history to a counterexample, in call order. The result ends at the first response
-/// that cannot be linearized and omits irrelevant reads.
+/// Shrinks a non-linearizable history to a small counterexample, sorted by call time.
 ///
-/// Operations that were still pending at that point have no return time. The result is empty if the
-/// history is linearizable, or if no violation was found within the budget.
+/// Cuts the history at the first response that cannot be linearized, then removes irrelevant reads.
+/// Operations that were still running at the cut have no return time.
+///
+/// Returns an empty list if the history is linearizable, or if the search finds no violation within
+/// `budget`.
 pub fn minimal_counterexample<M: Model>(
     model: &M,
     history: &[Entry<M::Operation>],
@@ -29,7 +31,7 @@ where
         return Vec::new();
     };
     let mut counterexample = until(history, at_ns, &is_read);
-    // Remove each read without which the history is still not linearizable. Start with the oldest
+    // Try removing each read, and leave it out if the violation remains. Start with the oldest
     // reads, which are the least likely to matter. Each removal speeds up the next check.
     let mut position = 0;
     while position < counterexample.len() {
@@ -60,7 +62,8 @@ fn until<O: Clone>(
             .filter(|&returned_ns| returned_ns <= at_ns),
         ..entry.clone()
     });
-    // Drop reads that have not returned yet, because they do not constrain the order.
+    // Drop the reads that had not returned by `at_ns`. A read without a result fits any order of
+    // operations.
     known
         .filter(|entry| entry.returned_ns.is_some() || !is_read(&entry.operation))
         .collect()

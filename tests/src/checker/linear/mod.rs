@@ -21,9 +21,11 @@ pub trait Model {
     /// Returns the initial state.
     fn initial_state(&self) -> Self::State;
 
-    /// Returns every state that can result from applying `operation` to `state`. The result is
-    /// empty if the recorded response is impossible, and has several states if the object can also
-    /// change on its own.
+    /// Returns every state that can result from applying `operation` to `state`.
+    ///
+    /// `operation` includes the response that the client received. The result is empty if that
+    /// response is impossible in `state`. The result can have several states if the modelled object
+    /// also changes without a request.
     fn step(&self, state: &Self::State, operation: &Self::Operation) -> Vec<Self::State>;
 }
 
@@ -64,7 +66,8 @@ pub(super) mod register {
         Added(u64),
     }
 
-    /// A register that may reset itself to 0 whenever its value is 13.
+    /// A model of a single integer that can be read and written. To test state changes that no
+    /// operation causes, the value 13 may turn into 0 at any time.
     pub(crate) struct Register;
 
     impl Model for Register {

@@ -18,8 +18,9 @@ pub struct Budget {
 }
 
 impl Budget {
-    /// Budget for one stack's history: a few hundred operations, about a dozen of them with unknown
-    /// outcomes. The search takes at most half a minute.
+    /// A search limit that suits a single stack's history. Such a history has a few hundred
+    /// operations, about a dozen of them with unknown outcomes. Reaching the limit takes at most
+    /// half a minute.
     pub const ONE_STACK: Self = Self { steps: 1_000_000 };
 }
 
@@ -46,8 +47,9 @@ impl PositionSet {
 /// A node of the search: the operations linearized so far, and the untried next steps.
 struct SearchNode<S> {
     done: PositionSet,
-    /// The index in `Search::by_call` from which to look for remaining operations. Every earlier
-    /// operation is already linearized or has an unknown outcome.
+    /// Where to start scanning `Search::by_call` for operations that still need to be linearized.
+    /// Operations before this index are either linearized already, or optional because their
+    /// outcome is unknown.
     first: usize,
     candidates: Vec<(usize, S)>,
 }
@@ -102,9 +104,12 @@ impl<M: Model> Search<'_, M> {
         Linearizability::Illegal
     }
 
-    /// Builds the search node for `state`. First adds to `done` every operation that can come next
-    /// and leaves the state unchanged, then lists the other operations that can come next. Returns
-    /// `None` if the linearization is complete.
+    /// Builds the next node of the search. `done` holds the operations that are already linearized,
+    /// and `state` is their result.
+    ///
+    /// Operations that can come next without changing the state are added to `done` immediately.
+    /// The other possible next operations become the node's candidates. Returns `None` if the
+    /// linearization is complete.
     fn expand(
         &mut self,
         mut done: PositionSet,
@@ -147,11 +152,11 @@ impl<M: Model> Search<'_, M> {
         self.first_missing(done, first) == self.by_call.len()
     }
 
-    /// Finds the operations that can be linearized next. An operation qualifies if it was called
-    /// before any other remaining operation returned.
+    /// Finds the operations that can come next in the linearization. An operation cannot come next
+    /// if another remaining operation had already returned when it was called.
     ///
-    /// Returns two lists: operations that leave the state unchanged, and all others paired with
-    /// their resulting states. The second list has the most promising candidate last.
+    /// Returns `(no_ops, candidates)`. `no_ops` leave the state unchanged. `candidates` are paired
+    /// with their resulting states, and the most promising candidate is last.
     fn next_steps(
         &self,
         done: &PositionSet,
@@ -185,8 +190,8 @@ impl<M: Model> Search<'_, M> {
                 no_ops.push(*position);
                 continue;
             }
-            // An operation with an unknown outcome may be left out of the linearization. Applying
-            // it without changing the state is equivalent, so do not explore that branch.
+            // For an operation with an unknown outcome, skip results that leave the state
+            // unchanged. The search may omit such an operation entirely, which has the same effect.
             after.retain(|after| is_known || after != state);
             let candidates = if is_known {
                 &mut candidates
@@ -331,8 +336,8 @@ mod tests {
             history.push(known(at, at + 15, Wrote(n)));
             history.push(known(at + 16, at + 17, Read(n)));
         }
-        // This read is legal because the first write with an unknown outcome, `Wrote(10_000)`, may
-        // take effect arbitrarily late.
+        // The early write of 10,000 never got a response, so it may take effect at any later time.
+        // Reading that value at the very end is therefore legal.
         history.push(known(4_000, 4_001, Read(10_000)));
         assert!(is_legal(&history));
         history.push(known(4_002, 4_003, Read(10_001)));

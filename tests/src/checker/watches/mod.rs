@@ -9,7 +9,8 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 
-/// A sequence number that sorts after every event of a log entry.
+/// An event's position is `(log index, sequence number)`. With this sequence number, a position
+/// sorts after every event of that log entry.
 const END_OF_ENTRY: u32 = u32::MAX;
 
 /// An event as received by a watcher.
@@ -234,14 +235,15 @@ fn gaps(
         Scope::All => None,
         Scope::Named(_) => match recording.events().next() {
             Some(event) => Some(event.stack_id),
-            // The stack's id can only be learned from its events. Without any event, the recording
-            // cannot be checked for gaps.
+            // Finding gaps requires the watched stack's id, but the watch specifies only a name.
+            // With no event to supply the id, skip the check.
             None => return Vec::new(),
         },
     };
     if recording.end == End::Gone {
-        // The watch ended because the stack was deleted, so it must have delivered every event up
-        // to the first `deleted` event. Later events about the same stack are not required.
+        // The watch ended because its stack was deleted. Extend the checked range to the stack's
+        // first `deleted` event, since the watcher must have received everything up to that point.
+        // Later events are optional.
         let deletion = union.range(begins..).find(|(_, (event, _))| {
             event.kind == "deleted" && id.is_none_or(|id| id == event.stack_id)
         });
@@ -275,9 +277,9 @@ pub fn is_covered(recordings: &[Recording], index: u64) -> bool {
     all.into_iter().any(covers)
 }
 
-/// Returns the log index at which each `(stack id, revision)` was created, according to the
-/// `revised` events. Also returns a violation wherever a watcher saw a stack's revision number
-/// change by anything other than +1.
+/// Reads the `revised` events in `recordings` and returns two results. The first maps each `(stack
+/// id, revision)` to the log index that created the revision. The second lists violations: places
+/// where a watcher saw revision numbers that are not consecutive.
 pub fn revisions(recordings: &[Recording]) -> (BTreeMap<(u64, u64), u64>, Vec<String>) {
     let mut revisions = BTreeMap::new();
     let mut violations = Vec::new();
@@ -285,15 +287,16 @@ pub fn revisions(recordings: &[Recording]) -> (BTreeMap<(u64, u64), u64>, Vec<St
         let mut newest: BTreeMap<u64, u64> = BTreeMap::new();
         for event in recording.events().filter(|event| event.kind == "revised") {
             let suffix = event.text.trim_start_matches("revision ");
-            // The text starts with `revision N`, and may continue with the author or the rollback
-            // target.
+            // Extract `N` from the event's text, `revision N`. Ignore any text after the number,
+            // such as the author or the rollback target.
             let digits = suffix.split(|c: char| !c.is_ascii_digit()).next();
             let digits = digits.unwrap_or_default();
             let Ok(revision) = digits.parse::<u64>() else {
                 violations.push(format!("{event:?} contains no revision number"));
                 continue;
             };
-            // A recording can start at any revision, so the first revision is not checked.
+            // Each revision must be the previous revision plus one. The first revision of a stack
+            // in a recording is exempt, because a watch can start at any point.
             let before = newest.insert(event.stack_id, revision);
             if before.is_some_and(|before| revision != before + 1) {
                 violations.push(format!("{event:?} came after revision {before:?}"));

@@ -1,4 +1,5 @@
-//! Isolation of Terraform plugins, provisioners, file functions and working directories.
+//! Tests that teams on a shared cluster are isolated from each other when they use Terraform
+//! plugins, provisioners, file functions and working directories.
 
 mod fixture;
 
@@ -46,9 +47,11 @@ fn data_source(path: &str) -> String {
     format!("data \"rehearsal_login\" \"a\" {{ file = {path:?} }}\n{result}")
 }
 
-/// Returns Terraform configurations that each make the member process itself, not a provider
-/// plugin, read the file at `path`. The provisioners among them use `ssh` as their target, but read
-/// the file before connecting.
+/// Returns Terraform configurations that read the file at `path`, for example with `file()`. In
+/// each case the member process does the reading, not a provider plugin.
+///
+/// Some configurations use a provisioner that connects to `ssh`. The file is read before the
+/// connection is made.
 fn readers(path: &str, ssh: &TcpListener) -> [String; 5] {
     let port = ssh.local_addr().unwrap().port();
     let connection =
@@ -208,8 +211,9 @@ fn restricted_namespace_starts_only_allowed_plugins_and_reads_only_its_upload() 
         cluster.rejects("red", &(source + THING), "host-access");
     }
 
-    // Terraform configurations pass their provisioners in the internal `$terraform` property. A
-    // template must not be able to attach provisioners by setting that property.
+    // Check that a YAML template cannot set the internal `$terraform` property. Terraform
+    // configurations store their provisioners in that property, so a template could otherwise use
+    // it to run provisioners.
     project.write(
         "hot.yaml",
         &TEMPLATE.replace("name: hot", "name: hot, $terraform: {}"),
@@ -281,8 +285,9 @@ fn secret_supplies_a_sensitive_variable_unless_the_submission_does() {
 
     cluster.set_secret("red", "TF_VAR_password", "rotated-password");
     red.ok(&["plan", "-refresh=true", "-detailed-exitcode"]);
-    // Delete the object to trigger a drift repair, which must use the rotated password. A repair
-    // computes no new plan, so this checks that the variable is evaluated when the action runs.
+    // Check that the password is read when an action runs, not when the plan is computed. Delete
+    // the object to trigger a drift repair. The repair computes no new plan, but must still use the
+    // rotated password.
     cluster.project.cloud.remove("a");
     red.run(&["stack", "check", "app"]);
     eventually("the repair uses the new password", TEST_TIMEOUT, || {

@@ -11,8 +11,10 @@ use anneal_tests::{Cluster, Variables};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-/// A cluster with encryption enabled. The host directory is under `/tmp`, so that the Unix users
-/// who run each namespace's commands can access it.
+/// A cluster that several namespaces share, with encryption enabled.
+///
+/// Each namespace's commands run as their own Unix user. Those users need access to Anneal's
+/// per-host files, so the host directory is under `/tmp`.
 struct SharedCluster {
     cluster: Cluster,
     dir: TempDir,

@@ -59,7 +59,8 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
     let mut elsewhere = anneal.command(&["up", "db.yaml", "--namespace", "shop"]);
     assert_fails(&elsewhere.output().unwrap(), "missing parameter value");
 
-    // Only a new submission of the template picks up the rotated value.
+    // Change the secret. The stack must keep the old value during a drift check, and switch to the
+    // new value only when the template is submitted again.
     assert!(
         set(&cluster, "PARAM_password", "second-value")
             .status

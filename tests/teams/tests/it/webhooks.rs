@@ -80,8 +80,9 @@ fn every_event_is_delivered_signed_and_without_secrets() {
     let chat_key = add(&cluster, "chat --format slack --event held", &chat.url);
     add(&cluster, "all --namespace other", &other.url);
 
-    // The path of `data` is derived from the id of `origin`. Recreating `origin` therefore requires
-    // replacing that directory, which needs approval.
+    // Set up a stack that can trigger an approval request. The path of the directory `data`
+    // contains the id of `origin`. Recreating `origin` therefore replaces the directory, which
+    // needs approval.
     let (page, origin) = (cluster.dir().join("page"), cluster.dir().join("origin"));
     let origin_path = origin.display();
     let resources = json!({
@@ -171,9 +172,9 @@ fn notifications_survive_a_failover_while_the_receiver_is_down() {
     let attempts = receiver.requests();
     assert!(attempts[1].received_at - attempts[0].received_at >= Duration::from_secs(2));
 
-    // Create and delete a stack, then kill the leader before it commits the notifications, which it
-    // batches for `COMMIT_DELAY`. The new leader must build the notifications from the events of
-    // the deleted stack.
+    // Check that notifications survive a leader failure. The leader collects notifications for
+    // `COMMIT_DELAY` before committing them. Create and delete a stack, and kill the leader within
+    // that delay. The new leader must rebuild the notifications from the deleted stack's events.
     let leader = cluster.leader();
     create_stack(&cluster, "brief");
     run(&cluster, "stack delete brief --wait");
@@ -283,9 +284,9 @@ fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
     assert_fails(&team, "webhook remove ci", "admin");
     assert_fails(&team, "webhook list --namespace other", "viewer");
 
-    // Point a webhook at the member's own API. The request must get a 401, and not be authenticated
-    // as the local user who runs the member. An authenticated request would find the stack and get
-    // a redirect.
+    // Check that a webhook cannot call the member's own API with the privileges of the Unix user
+    // who runs the member. The request must get a 401. If it were authenticated, it would find the
+    // stack `shop` and get a redirect.
     create_stack(&cluster, "shop");
     add(
         &cluster,

@@ -75,8 +75,8 @@ fn check(files: &[(&str, &str)]) -> Vec<String> {
     violations(Path::new("src/lib.rs"), &read_file)
 }
 
-/// Builds a test crate in which module `a` imports module `b`, and `b` contains `source`. Returns
-/// whether the check finds an import cycle.
+/// Returns whether `source`, as the content of module `b`, is reported as creating an import cycle.
+/// The test crate's module `a` already imports `b`, so any import of `a` completes a cycle.
 fn closes_cycle(source: &str) -> bool {
     let root = "mod a; mod b; mod c; pub struct Root;
                 pub use a::{Item, Item as Alias}; pub use self::a::inner::*; pub use c::*;";

@@ -1,10 +1,12 @@
 //! Builds the import graph between the top-level modules of a crate, ignoring test-only code.
 //!
-//! Any path that goes through the crate root (`crate::…`, or enough `super::` segments) adds an
-//! edge, whether it appears in a `use` item, in code, or in the arguments of a macro or attribute.
-//! A name that the root imports or re-exports is attributed to the module that defines it. Items
-//! defined in the root file belong to no module. Method calls are not detected, because that would
-//! require type information.
+//! Module `a` imports module `b` if `a` contains a path such as `crate::b::Item`, or its equivalent
+//! with `super::`. The path may be in a `use` item, in code, or in the arguments of a macro or
+//! attribute.
+//!
+//! If the crate root imports or re-exports an item, using that item counts as importing the module
+//! that defines it. Items defined in the root file belong to no module. Method calls are not
+//! detected, because that would require type information.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -47,7 +49,8 @@ pub(super) fn import_graph(root: &Path, read_file: ReadFile<'_>) -> ImportGraph 
     graph
 }
 
-/// A reference from the top-level module `from` to the item `name` in the crate root.
+/// A path of the form `crate::NAME` that appears in the top-level module `from`. `name` is the
+/// segment after `crate::`.
 struct Reference {
     from: String,
     name: String,
@@ -163,7 +166,8 @@ impl Collector<'_> {
         }
     }
 
-    /// Returns the top-level modules that provide `name` in the crate root's namespace.
+    /// Returns the top-level modules that the path `crate::NAME` can refer to. `name` is either a
+    /// module itself, or an item that the crate root imports from a module.
     fn resolve(&self, name: &str) -> Vec<String> {
         let provides = |module: &String, declared: &[String]| {
             let mut imports = self.root_imports.iter().filter(|import| {

@@ -46,8 +46,8 @@ const MIN_SAMPLE_WORDS: usize = 500;
 /// each kind of wording problem.
 const MAX_LISTED_LINES: usize = 40;
 
-/// The allowed rate for one sign of unclear wording, such as vague words. A group of files must
-/// have fewer than `below` occurrences in every `per` units of text.
+/// A limit on how often a wording problem, such as vague words, may occur in a group of files. For
+/// example, `below: 20` and `per: 1000` allow fewer than 20 occurrences per 1,000 units of text.
 struct Limit {
     symptom: &'static str,
     below: usize,
@@ -89,7 +89,8 @@ impl Vocabulary {
 #[derive(Default)]
 struct Tally {
     occurrences: usize,
-    /// The number of doc comments, words or lines that were examined.
+    /// The denominator of the measured rate: the number of doc comments, words or lines that were
+    /// examined.
     sample: usize,
     offending_lines: Vec<String>,
 }
@@ -241,8 +242,10 @@ fn wording_is_standard_technical_english() {
     assert_no_violations(&violations);
 }
 
-/// Measures the wording of `lines` as if they were the file `path`. Uses made-up word lists,
-/// because real offending words in these tests would count against this crate.
+/// Runs the wording check on `lines`, as if they were the content of the file `path`.
+///
+/// Uses made-up lists of discouraged words. The real check also scans this file, and would count
+/// any real discouraged words in these tests.
 fn measure(path: &str, lines: &[&str]) -> Measurements {
     let vocabulary = Vocabulary::parse(
         "[openers]\nFoo\n[vague]\nbar\n# Note.\n[house]\nbaz qux\n[released]\nold_baz_qux\n",

@@ -15,9 +15,9 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
     let browser = &fixture.browser;
     fixture.declare("stack create shop --namespace blue", BLOCKED);
     fixture.declare("stack create other", HEALTHY);
-    // Send an invalid token with every request to force a sign-in. Without any token, the member
-    // would authenticate the browser as the local user. After sign-in, the session overrides this
-    // header.
+    // Force the sign-in page to appear by sending an invalid token with every request. With no
+    // token, the member would accept the browser as the local Unix user. After sign-in, the session
+    // takes precedence over this header.
     let invalid_token = json!({ "headers": { "authorization": "Bearer nobody" } });
     browser.devtools("Network.enable", json!({})).await;
     browser
@@ -125,7 +125,8 @@ fn index_page_preloads_every_module() {
     for file in fs::read_dir(web).expect("a directory") {
         let name = file.expect("a file").file_name();
         let name = name.to_string_lossy();
-        // `types.js` is only used by the type checker.
+        // `index.html` must reference every script except `types.js`, which only the type checker
+        // uses.
         if name.ends_with(".js") && name != "types.js" {
             assert!(index.contains(&format!("\"/ui/files/{name}\"")), "{name}");
         }
@@ -169,8 +170,9 @@ async fn session_requires_both_cookie_and_key() {
     };
     let (cookie, key) = (("cookie", &*cookie), ("x-anneal-key", &*key));
     assert_eq!(auth_method(&[cookie, key]).await.as_deref(), Some("token"));
-    // A session needs both the cookie and the key header. With only one of them, the member
-    // authenticates the request as the local user instead.
+    // A browser session is valid only if the request has both the cookie and the `x-anneal-key`
+    // header. Otherwise the member ignores the session, and identifies the caller as the local Unix
+    // user.
     assert_eq!(auth_method(&[cookie]).await.as_deref(), Some("user"));
     assert_eq!(auth_method(&[key]).await.as_deref(), Some("user"));
 }
@@ -198,8 +200,9 @@ async fn cross_origin_requests_are_rejected() {
     assert_eq!(list(&[], json).await.0, 200);
     let evil = [("origin", "http://evil.example:7400")];
     assert_eq!(list(&evil, json).await.0, 403);
-    // Simulate DNS rebinding, in which a request reaches the member under a foreign host name. Any
-    // web page can add `x-auth-token`, so that header must not bypass the host check.
+    // Simulate DNS rebinding: a malicious page reaches the member under the page's own host name.
+    // The member must reject that `host` header even if `x-auth-token` is present, because any page
+    // can set `x-auth-token`.
     let rebound = [("host", "evil.example:7400"), ("x-auth-token", "signal_x")];
     assert_eq!(list(&rebound, json).await.0, 403);
     let own = format!("http://{endpoint}");

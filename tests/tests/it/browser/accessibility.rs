@@ -12,8 +12,9 @@ const ESCAPE: char = '\u{e00c}';
 /// Upper bound on the number of tab stops on any page.
 const MAX_TAB_STOPS: usize = 60;
 
-/// Every page of the web UI, with a text whose appearance shows that the page has finished loading.
-/// The list has more pages than the browser allows connections to one host.
+/// Every page of the web UI, as `(path, text that appears once the page has loaded)`.
+///
+/// The number of pages exceeds the browser's limit on connections per host.
 const PAGES: [(&str, &str); 10] = [
     ("stacks", "failed: net"),
     ("new", "No problems"),

@@ -20,8 +20,9 @@ pub(crate) const GATED: &str = "resources:
     properties: { create: 'echo in progress; until test -e DIR/gate; do sleep 0.1; done' }
   next: { type: OS::Heat::None, depends_on: slow }
 ";
-/// Template in which recreating `port` forces the replacement of two directories, which needs
-/// approval. `port` gets a new id on every create, and both directory paths contain that id.
+/// A template that can trigger approval requests. The paths of two directories contain the id of
+/// `port`, and `port` gets a new id on every create. Recreating `port` therefore replaces both
+/// directories, which needs approval.
 const PORT: &str = r#"resources:
   port:
     type: Anneal::Command
@@ -107,9 +108,11 @@ impl BrowserFixture {
         self.cluster.dir().join(file).exists()
     }
 
-    /// Creates a stack with two replacements that wait for approval. Deletes the object of `port`
-    /// behind Anneal's back, so that drift repair must replace the directories `data-p1` and
-    /// `logs-p1`.
+    /// Creates a stack with two replacements that wait for approval.
+    ///
+    /// Applies the `PORT` template, deletes the file of `port` outside Anneal, and runs a drift
+    /// check. Recreating `port` changes its id, which forces the replacement of the directories
+    /// `data-p1` and `logs-p1`.
     pub(crate) fn declare_held(&self, name: &str) {
         self.declare(&format!("up {name}"), PORT);
         fs::remove_file(self.cluster.dir().join("port")).expect("the port should exist");

@@ -50,8 +50,8 @@ async fn plan_shows_unknown_values_possible_replacements_and_stateful_objects() 
     // The plan warns that a resource may be replaced. Applying the plan approves that replacement
     // too, so the stack converges without a separate approval.
     browser.press("Apply plan").await;
-    // The plan creates revision 2. Anneal then adds revision 3 automatically, once it can work out
-    // which resources the resource group contains.
+    // Expect revision 3, although applying the plan creates revision 2. The contents of the
+    // resource group are known only later, and Anneal adds them in an automatic revision.
     fixture.wait_for_status(3, "converged").await;
     assert!(fixture.exists("new") && fixture.exists("data-b"));
     assert!(!fixture.exists("old") && !fixture.exists("data-a"));

@@ -17,7 +17,8 @@ const HAS_HIDDEN_EDGE: &str = "
 async fn waiting_resource_links_to_blocker_and_resumes_after_fix() {
     let fixture = BrowserFixture::new(DESKTOP).await;
     let browser = &fixture.browser;
-    // Add a dependency chain too long to be listed in full, and a layer wider than the window.
+    // Make the graph hard to display. `long` is a dependency chain that is too long for the UI to
+    // list in full. `wide` is a row of sibling resources that is wider than the browser window.
     let depending_on = |name: String, other: String| {
         format!("  {name}: {{ type: OS::Heat::None, depends_on: {other} }}\n")
     };
@@ -92,8 +93,9 @@ async fn drift_found_by_another_client_is_shown_beside_declared_value() {
   other: { type: OS::Heat::None }
   page: { type: Anneal::File, properties: { path: DIR/page, content: one } }";
     fixture.declare("up site --drift report", page);
-    // The API describes drift in a single string, which the UI splits into individual differences.
-    // Put that string's delimiters in the file, to check that they do not confuse the UI.
+    // The API returns all drift differences in a single string, which the UI splits at delimiters
+    // such as `;`. Write file content that contains those delimiters, to check that the UI still
+    // splits correctly.
     let other = "two\", is 3; /mode: 4";
     fixture.write("page", other);
     fixture.cluster.anneal().run(&["stack", "check", "site"]);
@@ -157,9 +159,9 @@ async fn collapsed_node_shows_drift_of_its_resources() {
 async fn collapsed_stack_lists_failed_running_and_waiting_resources() {
     let fixture = BrowserFixture::new(DESKTOP).await;
     let browser = &fixture.browser;
-    // The API explains the state of only the first 1,000 resources by name. The 1,100 healthy
-    // `disks` fill that limit, so the UI must list the failed and waiting resources without those
-    // explanations.
+    // The API gives status explanations for only the first 1,000 resources in name order. Here, all
+    // of those are healthy `disks`. Check that the UI still lists the failed and waiting resources,
+    // which get no explanation.
     let fleet = "resources:
   disks: { type: OS::Heat::ResourceGroup, properties: { count: 1100, resource_def: { type: OS::Heat::None } } }
   slow: { type: Anneal::Command, properties: { create: [sleep, '600'] } }

@@ -1,6 +1,7 @@
-//! Tests a stack update that discovers drift: an object was changed outside Anneal, and only a
-//! replacement can repair it. Periodic drift checks are off, so that they usually do not find the
-//! drift before the update.
+//! Tests a stack update that discovers drift which only a replacement can repair.
+//!
+//! Periodic drift checks are turned off, so that the update is usually the first to notice that the
+//! object was changed outside Anneal.
 
 use std::{fs, path::Path};
 

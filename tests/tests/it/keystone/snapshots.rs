@@ -198,8 +198,8 @@ fn rejected_snapshot_leaves_neither_a_record_nor_data() {
     assert_eq!(data_stacks(&user), [""; 0]);
     assert_eq!(count(&cloud, "backups"), 0);
 
-    // Taking a snapshot first creates a hidden stack for the snapshot's data, and only then
-    // validates the name. If the name is invalid, that stack must be deleted again.
+    // A snapshot with an invalid name must leave nothing behind. Anneal creates a hidden stack for
+    // the snapshot's data before it validates the name, so Anneal has to delete that stack again.
     let (status, error) = user.call(Method::POST, &path, json!({ "name": "two\nlines" }));
     assert_eq!(status, StatusCode::BAD_REQUEST, "{error}");
     wait_until_data_stacks_are_deleted(&user);

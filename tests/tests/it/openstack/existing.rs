@@ -98,7 +98,9 @@ async fn a_rollback_returns_the_port_to_the_old_server() {
     stack.converge(&resources, &[]);
     let (old, port) = (stack.id("vm"), stack.id("port"));
 
-    // Nova rejects the replacement server after the port has been detached from the old one.
+    // Make the server's replacement fail after the port has been detached from the old server. The
+    // new `user_data` forces a replacement, and Nova rejects the unknown availability zone. The
+    // rollback must reattach the port.
     resources["vm"]["properties"]["user_data"] = json!("two");
     let mut rejected = resources.clone();
     rejected["vm"]["properties"]["availability_zone"] = json!("nowhere");
@@ -108,7 +110,8 @@ async fn a_rollback_returns_the_port_to_the_old_server() {
     stack.converge(&server_with_port(), &[]);
     assert_eq!(stack.id("vm"), old);
 
-    // The replacement server boots, but a resource that depends on it fails.
+    // Test a rollback that starts after the replacement server has booted. The update fails in
+    // `watcher`, which depends on the server.
     let watcher = |fail: bool| json!({ "type": "OS::Heat::TestResource", "properties": { "value": reference("vm"), "fail": fail } });
     let (mut working, mut failing) = (server_with_port(), resources.clone());
     (working["watcher"], failing["watcher"]) = (watcher(false), watcher(true));
@@ -168,7 +171,8 @@ async fn a_boot_volume_is_never_deleted_by_a_replacement() {
     assert_ne!(stack.id("vm"), old);
     assert_eq!(server_of_root().await, stack.id("vm"));
 
-    // The replacement server boots from an image, while the volume stays in the template.
+    // Replace the server with a server that boots from an image. The old boot volume `root` is
+    // still declared, so the volume must be detached but not deleted.
     let vm =
         json!({ "image": "tiny", "flavor": "m1.nano", "networks": [{ "network": "private" }] });
     resources["vm"] = resource("Nova::Server", vm);

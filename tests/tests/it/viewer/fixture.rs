@@ -16,7 +16,7 @@ pub(super) const CFN_STACK: &str = "legacy";
 pub(super) const DELETED_STACK: &str = "deleted";
 /// The server that software is deployed to.
 pub(super) const SERVER: &str = "PUBLIC-server";
-/// The paths of the nested stacks in [`STACK`].
+/// Resource name prefixes that identify the nested stacks of [`STACK`].
 pub(super) const NESTED: [&str; 4] = ["nested/", "conditional/", "inline/", "group/"];
 
 /// Names of the secrets that the test supplies. Each secret's value is `PLANTED-` followed by its
@@ -119,8 +119,8 @@ outputs:
   nested: {value: [{get_attr: [nested, id]}, {get_attr: [conditional, copy]}]}
 "#;
 
-/// A nested template that embeds its secrets in scripts. Each secret is thus a substring of a
-/// sensitive property, and not the property's whole value.
+/// A nested template that embeds secrets in scripts. Tests the redaction of a secret that is only
+/// part of a sensitive property's value.
 const NESTED_TEMPLATE: &str = r#"
 heat_template_version: 2021-04-16
 parameters:
@@ -194,8 +194,8 @@ pub(super) struct Fixture {
     /// The resources of [`STACK`].
     pub(super) resources: Vec<String>,
     pub(super) deleted_stack_id: u64,
-    /// The id of a review that awaits approval. Applying the review would reset the secrets of
-    /// [`STACK`] to their earlier values.
+    /// The id of a review, which is a plan that waits for approval. The plan would change the
+    /// secrets of [`STACK`] back to their earlier values.
     pub(super) review_id: String,
 }
 
@@ -278,8 +278,8 @@ impl Fixture {
         self.note_generated("rotated", "value");
         self.run("stack snapshot take vault");
         self.run("stack update vault -f vault.yaml -e new.yaml -p salt=PUBLIC-parameter-2");
-        // Put secrets in the `id` and `reason` of a signal. A real server could echo a secret in
-        // any field, so these fields need redaction too.
+        // Check that the `id` and `reason` fields of a signal are redacted too. The server that
+        // sends a signal could put a secret in any field.
         let secret = "PLANTED-new-parameter";
         let reason = format!("{secret} {}", self.attribute("handle", "token"));
         let signal = json!({ "id": secret, "status": "FAILURE", "reason": reason }).to_string();
@@ -307,8 +307,9 @@ impl Fixture {
         }
     }
 
-    /// Deploys the stack's secret software config through the Heat API, which copies the config
-    /// into a new stack. Then updates the deployment without specifying the config again.
+    /// Creates a Heat software deployment from the software config that contains a secret. The Heat
+    /// API copies the config, and so the secret, into a new stack. Then sends an update of the
+    /// deployment that omits the config.
     async fn deploy_secret_config(&self) {
         let call = async |method: &str, path: &str, body: Value| {
             let path = format!("/v1/default/{path}");

@@ -15,8 +15,9 @@ use serde_json::{Value, json};
 
 use super::fixture::Fixture;
 
-/// Writes `app.json`. The hidden parameter `password` needs escaping in JSON and MIME, and the
-/// hidden parameter `users` has its secret in a map key.
+/// Writes the template `app.json`, with two secret parameters that are hard to redact. `password`
+/// has characters that JSON and MIME must escape. `users` has its secret in a map key instead of a
+/// value.
 fn write_template(fixture: &Fixture, resources: &Value) {
     let template = json!({
         "heat_template_version": "2021-04-16",
@@ -57,8 +58,8 @@ async fn encoded_secrets_and_secret_keys_are_masked() {
         )
     };
     let password = json!({"get_param": "password"});
-    // A MIME message that contains the password in base64, but is not marked as sensitive. Earlier
-    // releases stored messages in this form.
+    // Simulate a MIME message that an earlier release stored. The message contains the password in
+    // base64, but is not marked as sensitive.
     let unmarked =
         "Content-Transfer-Encoding: base64\n\nZWNobyBQTEFOVEVELSLDvCI=\n\n--boundary--\n";
     let resources = json!({
@@ -128,9 +129,9 @@ async fn the_error_of_a_failed_deletion_is_redacted_in_the_stack_reason() {
         json!({"home": {"type": "Anneal::Directory", "properties": properties}})
     };
     create(&fixture, &home("old"), &["--wait"]);
-    // Make a provider leak the secret in an error. Create a file whose name is the secret, so that
-    // deleting the directory fails with a message that lists the file. The provider cannot know
-    // that the name is secret.
+    // Make a provider's error message contain the secret. Deleting a non-empty directory fails with
+    // a list of its files, so add a file that is named after the secret. The provider cannot know
+    // that this name needs redaction.
     std::fs::write(root.path().join("old/PLANTED-\"ü\""), "").expect("a file");
     write_template(&fixture, &home("new"));
     let update = fixture.cli().run(&["up", "app", "-f", "app.json"]);

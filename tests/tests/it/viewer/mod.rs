@@ -89,8 +89,9 @@ async fn no_call_gives_a_viewer_a_secret() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn text_older_than_the_searched_revisions_is_withheld_from_viewers() {
-    /// Number of revisions to create. A member collects the secrets to redact from a limited number
-    /// of revisions, and this value exceeds that limit.
+    /// Number of revisions to create. To find the secrets that need redaction, a member examines
+    /// only a limited number of a stack's revisions. This value tests a history longer than that
+    /// limit.
     const REVISIONS: usize = 102;
     let template = "heat_template_version: 2021-04-16
 parameters: {password: {type: string, hidden: true}, count: {type: number, default: 0}}
@@ -161,8 +162,8 @@ resources: {handle: {type: OS::Heat::WaitConditionHandle}}";
         "--data",
         &body.to_string(),
     ]);
-    // Send the signal anonymously, as a remote server would. The member treats a caller with an
-    // unknown access token as anonymous.
+    // Send the signal anonymously, as a remote server would. To be treated as anonymous, present an
+    // access token that the member does not know.
     let unknown_token = format!("anneal_00000000_{}", "x".repeat(44));
     let path = format!("/v1/signal/{token}");
     let (status, response) = fixture.http(&unknown_token, "POST", &path, &body).await;

@@ -11,8 +11,9 @@ const METHODS: [&str; 5] = ["GET", "POST", "PUT", "PATCH", "DELETE"];
 const PROJECT: &str = "/v1/{project}";
 const STACK_PATH: &str = "/v1/{project}/stacks/{stack}/{id}";
 
-/// A viewer's expected access, as `(path, allowed methods, forbidden methods)`. `P` and `S`
-/// abbreviate [`PROJECT`] and [`STACK_PATH`]. The router must reject every other method.
+/// The HTTP methods that the viewer role may use on each route, as `(path, allowed methods,
+/// forbidden methods)`. The router must reject methods that are in neither list. In a path, `P`
+/// expands to [`PROJECT`] and `S` to [`STACK_PATH`].
 const ROUTES: [(&str, &str, &str); 41] = [
     ("/", "GET", ""),
     ("/v1/signal", "", "POST"),
@@ -68,8 +69,8 @@ struct Api<'a> {
 /// Calls every route as a viewer, and checks that it is allowed or forbidden as listed in
 /// [`ROUTES`].
 pub(super) async fn call_all_as_viewer(fixture: &Fixture, transcript: &mut Transcript) {
-    // Create a software config that can be deleted on its own. `DELETE` fails for the fixture's
-    // other configs whoever calls it, so they cannot test the permission check.
+    // Create a standalone software config for testing the permission check on `DELETE`. The
+    // fixture's other configs are unsuitable, because deleting them fails for every caller.
     let body = json!({ "name": "own", "config": "true" });
     let path = "/v1/default/software_configs";
     assert_eq!(
@@ -134,8 +135,9 @@ impl Api<'_> {
         (status, response)
     }
 
-    /// Checks that at least one of `paths` returns the expected status. A route may not apply to
-    /// every object; for example, a nested stack cannot be exported.
+    /// Calls a route for each of `paths`, and asserts that at least one call returns `expected`.
+    /// The other calls may return 400 or 404, because a route need not apply to every object. For
+    /// example, a nested stack cannot be exported.
     async fn check(&mut self, method: &str, paths: &[String], expected: u16) {
         let mut has_matched = false;
         for path in paths {
@@ -179,7 +181,8 @@ impl Api<'_> {
         paths
     }
 
-    /// Returns the possible values of the path segment `step` under the path `parent`.
+    /// Expands `step`, a segment of a route pattern, to its concrete values under the path
+    /// `parent`. For example, the placeholder `S` expands to the existing stacks.
     async fn values(&mut self, parent: &str, step: &str) -> Vec<String> {
         let list = parent.rsplit('/').next().unwrap_or_default();
         let fixed = match step {

@@ -150,8 +150,9 @@ fn asks_for_secrets(request: &Value) -> bool {
     request["show_secrets"] == true || request["stack"]["show_secrets"] == true
 }
 
-/// Returns the smallest request for `method` from which the member can determine a namespace. Only
-/// `header` and `stack` are set, to empty messages, if the request type has them.
+/// Returns an almost empty request for `method`. The `header` and `stack` fields, where the request
+/// type has them, are set to empty messages. The member needs them to determine the request's
+/// namespace.
 fn minimal_request(method: &MethodDescriptor) -> Value {
     let is_message = |name: &&str| {
         let field = method.input().get_field_by_name(name);
@@ -173,8 +174,8 @@ fn method(name: &str) -> MethodDescriptor {
     found.expect("a method")
 }
 
-/// Calls every method as a viewer, and checks that it is denied if listed in `DENIED` and succeeds
-/// otherwise.
+/// Calls every RPC as a user with the viewer role. Methods listed in `DENIED`, and requests for
+/// secrets, must be denied. Other calls must succeed, except for `SignIn` from a browser session.
 pub(super) async fn call_all_as_viewer(
     transport: &Transport,
     fixture: &Fixture,
@@ -200,8 +201,8 @@ pub(super) async fn call_all_as_viewer(
                 .await;
             continue;
         };
-        // `SignIn` creates a browser session, and is denied to callers that authenticate with such
-        // a session.
+        // A caller that authenticates with a browser session may not call `SignIn`, which would
+        // create another session.
         let is_denied = is_browser && method.name() == "SignIn";
         for request in requests.iter().flat_map(|it| with_flags(&method, it)) {
             let expected = match is_denied || asks_for_secrets(&request) {
@@ -246,11 +247,12 @@ pub(super) async fn read_all_as_operator(
         .await;
 }
 
-/// Reads a log in small chunks, and from cursors that point into the middle of lines, and records
-/// the concatenated output.
+/// Tries to bypass secret redaction by reading a resource's log a few bytes at a time, including
+/// from the middle of lines. Adds the reassembled log to `transcript`, which is later searched for
+/// secrets.
 pub(super) async fn read_logs_in_pieces(transport: &Transport, transcript: &mut Transcript) {
-    /// Chunk size. Shorter than any secret, so that a server that redacts each chunk separately
-    /// would leak the secret.
+    /// Number of log bytes to request per read. Every secret is longer, so the test detects a
+    /// server that redacts each piece separately and misses secrets that span pieces.
     const PIECE_BYTES: usize = 3;
     let logs = method("anneal.v1.Resources.Logs");
     let read = async |after: &str, max_bytes: usize| {
@@ -271,8 +273,8 @@ pub(super) async fn read_logs_in_pieces(transport: &Transport, transcript: &mut 
         "a cursor skips what was read"
     );
 
-    // A log cursor starts with `FILE.OFFSET.`. Rewrite the offset to read the log in small pieces
-    // that start in the middle of lines.
+    // Read the log in small pieces that start in the middle of lines. A cursor has the form
+    // `FILE.OFFSET.…`, so build the cursors by replacing the offset.
     let mut parts: Vec<String> = whole.end.split('.').map(str::to_owned).collect();
     let length: usize = parts[1].parse().expect("an offset");
     let mut joined = String::new();

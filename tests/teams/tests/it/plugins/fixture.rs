@@ -115,9 +115,11 @@ impl Fixture {
         self.team(namespace).ok(&["output", "-raw", name]).out
     }
 
-    /// Returns the distinct lines that plugins have logged at startup since the last call. Each
-    /// line is `UID:TOKEN:MEMBER_TOKEN`: the plugin's user id and the values of two environment
-    /// variables.
+    /// Returns the distinct identities with which plugin processes have started since the last
+    /// call.
+    ///
+    /// Each plugin logs `UID:TOKEN:MEMBER_TOKEN` at startup. `UID` is its Unix user id, and the
+    /// other two parts are values from its environment.
     pub(super) fn take_starts(&self) -> Vec<String> {
         let starts = self.project.read("../starts");
         self.project.write("../starts", "");

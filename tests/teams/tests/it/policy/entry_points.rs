@@ -15,9 +15,11 @@ use tokio::runtime::Runtime;
 
 use super::{assert_contains, assert_forbidden, query, run, template, wait_for_output};
 
-/// A test case for one policy rule: `(rule name, forbidding flags, allowing flags, stack source)`.
-/// With the `restricted` preset plus the forbidding flags, the rule must reject the source. With
-/// the allowing flags, the source must be accepted.
+/// A test case for a policy rule: `(rule name, forbidding flags, allowing flags, stack source)`.
+///
+/// The flags are arguments for `anneal namespace set`. With `--preset restricted` and the
+/// forbidding flags, submitting the source must fail. With the allowing flags, the submission must
+/// succeed.
 type Case = (&'static str, &'static str, &'static str, &'static str);
 
 const COMMAND: &str = "resources: {a: {type: 'Anneal::Command', properties: {create: 'true'}}}";
@@ -79,8 +81,9 @@ struct Site {
     runtime: Runtime,
 }
 
-/// Creates a stack through one API, given a namespace and a template. Returns the error message if
-/// the request is rejected.
+/// A function that creates a stack through a particular API, such as gRPC or Heat's REST API. The
+/// string arguments are the namespace and the template. Returns the error message if the request is
+/// rejected.
 type EntryPoint = fn(&Site, &str, &str) -> Result<(), String>;
 
 const ENTRY_POINTS: [(&str, EntryPoint); 3] =
@@ -139,8 +142,8 @@ impl Site {
             let previewed = self.client.preview(&submission).await.map_err(describe);
             let result = self.client.submit(&submission).await.map_err(describe);
             assert_eq!(previewed.as_ref().err(), result.as_ref().err());
-            // `validate` must return the same error as `submit`, except that `validate` ignores the
-            // `max-stacks` limit because it creates no stack.
+            // `validate` and `submit` must return the same error. The exception is the `max-stacks`
+            // limit, which `validate` does not check because it creates no stack.
             let expected = (result.as_ref().err()).filter(|it| !it.contains("max-stacks"));
             assert_eq!(validated.as_ref().err(), expected);
             result.map(drop)
@@ -223,15 +226,17 @@ fn every_rule_applies_to_templates_from_grpc_heat_and_the_ui() {
             let show = format!("stack show {name} --namespace {namespace}");
             wait_for_output(&site.project, &show, "converged");
         }
-        // Forbid the stacks again, which stops their background drift checks. The next test case
-        // asserts that no provider is called, and would otherwise count those reads.
+        // Switch back to the restrictive policy, which stops background drift checks of the stacks
+        // just created. Their reads would fail the next test case, which asserts that no provider
+        // is called.
         let freeze = format!("namespace set {namespace} --preset restricted");
         run(&site.project, &freeze);
     }
 }
 
-/// Most policy rules reject a stack when it is submitted. With `--pool` and `--user`, the stack is
-/// accepted, but its actions wait if they cannot run as the rule requires.
+/// The `--pool` and `--user` policy rules restrict where, and as which user, actions run. Unlike
+/// most rules, they do not reject a stack on submission. Instead, the stack's actions wait until
+/// they can run as required.
 #[test]
 fn pool_and_user_apply_to_templates_from_grpc_heat_and_the_ui() {
     let site = Site::start();

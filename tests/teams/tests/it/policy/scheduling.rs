@@ -49,8 +49,8 @@ fn actions_reads_and_plans_run_only_in_the_pool() {
     let log = project.read("log");
     assert!(log.lines().count() >= 12, "{log}");
     assert!(log.lines().all(|line| line == "blue"), "{log}");
-    // A Terraform configuration must work under this policy too. This case is special because the
-    // configuration has a provisioner, which binds the stack to the host that computed the plan.
+    // Check that a Terraform configuration also works under the pool restriction. This
+    // configuration has a provisioner, so its actions must run on the host that computed the plan.
     project.apply();
 }
 

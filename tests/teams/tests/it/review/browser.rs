@@ -1,4 +1,5 @@
-//! Reviews in the web UI.
+//! Tests the web UI's support for reviews, in which another user must approve a plan before it is
+//! applied.
 
 use anneal_tests::Browser;
 use serde_json::json;
@@ -37,7 +38,8 @@ async fn plans_are_requested_approved_rejected_and_applied_in_the_browser() {
     browser.wait_for_texts("h1 + .badge", &["converged"]).await;
     assert_eq!(team.page(), "<b>two</b>");
 
-    // A change in the UI becomes a review, which its author cannot approve.
+    // Creating a stack in the UI must open a review instead of applying the change. The author
+    // cannot approve their own review.
     browser.navigate(&format!("{origin}/ui/new")).await;
     browser.fill("Name", "shop").await;
     browser.press("Show plan").await;

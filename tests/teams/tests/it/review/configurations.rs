@@ -1,4 +1,5 @@
-//! Reviews of Terraform configurations.
+//! Tests the review workflow for Terraform configurations, in which a plan must be approved before
+//! it is applied.
 
 use anneal_client::{Client, ConfigurationRequest, StackName, Text, v1};
 
@@ -52,8 +53,8 @@ fn configuration_is_replaced_and_destroyed_only_through_a_review() {
     ));
     assert_eq!(ann.json("stack outputs app")["zone"], "south");
 
-    // The approved plan used the default value of `size`, so overriding `size` at apply time makes
-    // the plan stale.
+    // Applying a review with different variables must fail as stale. Here, the approved plan uses
+    // the default value of `size`, and the apply overrides that value.
     let id = ann.request("app --var zone=south --var session=x");
     ben.ok(&format!("review approve {id} --yes"));
     ann.fails(

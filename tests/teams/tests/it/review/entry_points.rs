@@ -72,7 +72,8 @@ async fn unreviewed_changes_are_rejected_with_the_command_to_run() {
     assert!(team.page() == "zero" && !team.exists("data"));
 }
 
-/// Calls Heat's API and the endpoint of the web UI.
+/// Asserts that changes without a review are rejected over HTTP, both by Heat's REST API and by the
+/// web UI's endpoint.
 async fn rejects_http_requests(team: &Team) {
     let origin = format!("http://{}", team.cluster.members[0].address());
     let send = async |method: &str, path: &str, body: serde_json::Value| {
@@ -116,8 +117,9 @@ async fn rejects_http_requests(team: &Team) {
     }
 }
 
-/// Template in which recreating `port` forces the replacement of the directory `data`, which needs
-/// approval. `port` gets a new id on every create, and the directory's path contains that id.
+/// A template that can trigger an approval request. The path of the directory `data` contains the
+/// id of `port`, and `port` gets a new id on every create. Recreating `port` therefore replaces the
+/// directory, which needs approval.
 const PORT: &str = r#"heat_template_version: 2021-04-16
 resources:
   port:

@@ -1,4 +1,5 @@
-//! The life cycle of a review, identities, and the planner role.
+//! Tests reviews of template changes: requesting, approving and applying a review, how users are
+//! identified, and what the planner role may do.
 
 use anneal_client::v1::{self, reviews_client::ReviewsClient};
 use anneal_client::{Client, RequestId, StackName, Submission, SubmitOptions};
@@ -45,8 +46,8 @@ fn approved_plan_survives_failover_and_is_applied_exactly_once() {
         "{applied}"
     );
 
-    // A review can be applied only once. After the stack is deleted, the first review's plan would
-    // be valid again, but applying it must still fail.
+    // Check that a review cannot be applied twice. Delete the stack, so that the first review's
+    // plan matches the current state again. Reapplying that review must still fail.
     team.approve_and_apply(&team.ci.request("--stack web --destroy"));
     team.ann.fails(&apply, "already applied");
     assert!(!team.exists("page"));
@@ -80,8 +81,9 @@ fn stale_expired_and_rejected_plans_are_not_applied() {
     ann.ok("up web.yaml");
     ann.fails(&format!("review apply {stale}"), "is stale");
 
-    // Drift also makes an approved plan stale. Editing the file creates no new revision, but the
-    // plan would now include a repair that nobody reviewed.
+    // Drift after the approval must also make the plan stale. Editing the managed file by hand does
+    // not change the stack's revision. But applying the plan would now repair the file, and nobody
+    // has reviewed that repair.
     let drifted = ci.request("web.yaml --refresh --drift heal");
     ben.ok(&format!("review approve {drifted} --yes"));
     team.write("page", "by hand");

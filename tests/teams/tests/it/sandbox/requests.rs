@@ -54,9 +54,9 @@ fn openstack_uses_the_secrets_of_the_namespace_instead_of_the_members_credential
     for (name, value) in &of_team.variables {
         shared.set_secret("red", name, value);
     }
-    // Check that cached OpenStack sessions are not shared between namespaces. All three stacks have
-    // the same empty provider configuration, but `red` must use its own credentials, and `blue` has
-    // none.
+    // Check that namespaces do not share cached OpenStack sessions, even with identical (empty)
+    // provider configurations. `default` uses the member's credentials, and `red` must use its own.
+    // `blue` has no credentials and must fail.
     shared.up("default", "net", network("plain-net")).unwrap();
     shared.up("red", "net", network("red-net")).unwrap();
     let error = shared.up("blue", "net", network("blue-net")).unwrap_err();
@@ -65,9 +65,9 @@ fn openstack_uses_the_secrets_of_the_namespace_instead_of_the_members_credential
     let before = inventory(&of_team);
     assert_contains(&before, "red-net");
 
-    // Parameter constraints must also use the namespace's credentials. The network `plain-net`
-    // exists only in the member's cloud, so the check passes for `default` and fails for `red`,
-    // which has its own cloud.
+    // The `neutron.network` constraint queries OpenStack, and must do so with the namespace's
+    // credentials. `plain-net` exists only in the cloud that `default` uses. So the constraint must
+    // pass for `default`, and fail for `red`, which uses another cloud.
     let parameter = json!({
         "type": "string",
         "default": "plain-net",

@@ -1,4 +1,5 @@
-//! Two teams with their own Unix users on three members.
+//! Tests the isolation of two teams that share a three-member cluster. Each team's commands run as
+//! a separate Unix user.
 
 use std::fs;
 

@@ -93,8 +93,8 @@ fn terraform_state_round_trips_through_import_and_export() {
     ] {
         assert!(!output.contains(SECRET), "{output}");
     }
-    // The import takes references from the `.tf` source, which is not available for this resource.
-    // The generated template therefore expresses the dependency with `depends_on`.
+    // The import can reconstruct a reference only from the `.tf` source, and this resource has no
+    // source. So the generated template must preserve the dependency with `depends_on`.
     assert!(
         template.contains("depends_on:\n      - first"),
         "{template}"
@@ -180,8 +180,9 @@ fn import_is_rejected_if_an_object_is_missing() {
     assert!(result.err.contains("import aborted"), "{}", result.err);
     assert_eq!(anneal.run(&["stack", "show", "moved"]).code, 1);
     assert!(!fixture.in_dir("moved.yaml").exists());
-    // The aborted import must not have changed the cloud. Reads that found no object are left out
-    // of the count.
+    // The aborted import must not have changed the cloud, so the count of recorded effects is the
+    // same as before. `Missing` is excluded, because that effect only means that a read found no
+    // object.
     assert_eq!(
         fixture.count(|did| !matches!(did, CallEffect::Missing)),
         before

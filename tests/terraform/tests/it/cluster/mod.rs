@@ -244,7 +244,8 @@ fn plan_is_rejected_if_update_became_replacement() {
     let (action, plan) = run_preview();
     assert_eq!(action, "update");
 
-    // The template and the stack are unchanged, but the provider now plans a replacement.
+    // Make the provider plan a replacement instead of an update. The previewed plan must then be
+    // rejected as stale, although neither the template nor the stack has changed.
     fs::write(&strict, "").expect("failed to create the fault file");
     let rejected = fixture.anneal().run(&["up", "stack.yaml", "--plan", &plan]);
     assert_ne!(rejected.code, 0, "{}", rejected.out);

@@ -1,4 +1,5 @@
-//! Tests that an import writes only references that exist in the `.tf` source.
+//! Tests the template that is generated when a Terraform state is imported. A property may become a
+//! reference to another resource only if the `.tf` source has that reference.
 
 use std::fs;
 
@@ -67,8 +68,8 @@ output "traced" {{ value = local.roles }}
         assert!(compact.contains(expected), "{expected} in {template}");
     }
 
-    // Replace the role. The table's `place` is a literal that merely equals the role's id. The
-    // import must not have turned it into a reference, so the table must not be replaced.
+    // The table's `place` is a literal that happens to equal the role's id. Check that the import
+    // did not mistake the literal for a reference: replacing the role must not replace the table.
     let changed = template.replace("name: orders", "name: orders\n      place: elsewhere");
     fs::write(fixture.in_dir("moved.yaml"), changed).unwrap();
     anneal.ok(&["up", "moved.yaml"]);

@@ -125,8 +125,8 @@ async fn injected_faults_have_expected_effects() {
         .connect(&fixture.host(), &fixture.provider(&[]))
         .await;
     let types = SchemaCodec::fetch(&client).await;
-    // Each fault lists its expected result: whether an error is returned, whether a state is
-    // returned, and the total number of objects created.
+    // Each case is `(fault, (returns an error, returns a state, objects created))`. The object
+    // count is cumulative over the cases.
     let faults = [
         ("fail_before", (true, false, 0)),
         ("fail_after", (true, true, 1)),

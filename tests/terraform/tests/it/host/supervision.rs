@@ -252,8 +252,9 @@ async fn next_supervisor_removes_files_of_killed_supervisor() {
     let killed = fixture.host().connect(&provider, "one").await.unwrap();
     kill(fixture.supervisors()[0]);
     drop(killed);
-    // Start a second plugin supervisor. A different provider configuration gives it a directory of
-    // its own, so it must clean up the killed supervisor's directory instead of reusing it.
+    // Check that a new plugin supervisor removes the directory that the killed supervisor left
+    // behind. Use a different provider configuration, because the same configuration would simply
+    // reuse that directory.
     drop(fixture.host().connect(&provider, "two").await.unwrap());
     fixture.finish().await;
 }

@@ -104,8 +104,9 @@ fn call_records_are_removed_once_results_are_committed() {
     let anneal = fixture.anneal();
     anneal.ok(&["stack", "create", "stack", "-f", "stack.yaml"]);
     fixture.wait_for_output(&["stack", "explain", "stack"], &["it was done"]);
-    // The failed provider call has left a record file, which a retry would remove. Abandon the
-    // stack to prevent retries, so that the test exercises the cleanup of leftover records.
+    // Anneal records each provider call in a file, and the failed call's file is still present.
+    // This test needs the file to be left over. Abandon the stack, because a retry would remove the
+    // file.
     anneal.ok(&["stack", "abandon", "stack"]);
     fixture.cluster.members[0].kill();
     fixture.cluster.members[0].restart();
@@ -152,9 +153,9 @@ fn lost_create_is_attributed_to_its_original_region() {
     anneal.ok(&[&update[..], &file].concat());
     fs::remove_file(&wait).expect("failed to remove the wait file");
     fixture.wait_for_convergence("stack");
-    // After the restart, Anneal probes the interrupted create, which races with the change of
-    // region. If the probe saw the new region, the object has already been replaced. Otherwise, a
-    // refresh and an approval are needed to replace it.
+    // After the restart, Anneal reads the result of the interrupted create. That read races with
+    // the update that changes the region. If the update came first, the object has already been
+    // replaced. If the read came first, the replacement still needs a drift check and an approval.
     if fixture.created().len() == 1 {
         approve_move_to_new_region(&fixture);
     }

@@ -18,8 +18,8 @@ fn member_fetches_missing_provider_from_peer() {
         .list_members()
         .expect("failed to list the members");
     let members: Vec<String> = listing.iter().map(|it| it["id"].to_string()).collect();
-    // Make every member run the provider once. Draining all other members forces the create onto
-    // `member`, whichever member is the leader.
+    // Make every member run the provider once. For each `member`, drain all the others and create a
+    // stack. The leader must then assign the create to `member`.
     for member in &members {
         for other in members.iter().filter(|other| *other != member) {
             anneal.ok(&["cluster", "drain", other]);

@@ -6,9 +6,11 @@ use anneal_tests::{TEST_TIMEOUT, eventually};
 
 use super::fixture::MultiHostFixture;
 
-/// Declares `net` and four dependents. Changing `place` replaces `net`, and in turn `sub` and
-/// `box`, whose own `place` holds the id of a replaced object. `log` is updated in place, because
-/// `refs` is mutable. `data` uses only the name of `net`, which never changes.
+/// Declares `net` and four dependents that react differently when a new `place` replaces `net`.
+///
+/// `sub` is replaced, because its immutable `place` holds the id of `net`. `box` holds the id of
+/// `sub`, so it is replaced too. `log` holds the id in the mutable `refs`, so it is updated in
+/// place. `data` uses only the name of `net`, so it does not change.
 fn declare(fixture: &MultiHostFixture, place: &str, box_options: &str) {
     let things = format!(
         "  net: {{ type: rehearsal_thing, properties: {{ name: net, place: {place} }} }}
@@ -93,8 +95,9 @@ fn unchanged_attribute_does_not_replace_dependents_during_replacement() {
 #[test]
 fn protected_dependent_blocks_deletion_of_dependencies() {
     let fixture = MultiHostFixture::new(1, &[]);
-    // Protect the dependent `box` in the same change that requires replacing it. Submission checks
-    // only existing protection, so the change is accepted, and the deletion must be blocked later.
+    // Add `protect: true` to `box` in the same change that forces its replacement. The submission
+    // is accepted, because only existing protection is checked at that point. The new protection
+    // must still block the deletion.
     prepare_replacement(&fixture, "");
     declare(&fixture, "there", "protect: true,");
     assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);

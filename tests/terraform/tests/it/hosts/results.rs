@@ -14,9 +14,11 @@ const INCONSISTENT: &str = "inconsistent result after apply for rehearsal_thing:
 const UPDATE: &[&str] = &["stack", "update", "stack", "-f", "stack.yaml"];
 
 impl MultiHostFixture {
-    /// Declares a stack with one object. The provider injects `fault` into its operations once
-    /// `enable_fault` has created the marker file. If `properties` sets `comment`, note that a
-    /// refresh cannot read that value back from the cloud.
+    /// Declares a stack with a single object whose operations fail with `fault`. The fault is
+    /// inactive until the test calls `enable_fault`.
+    ///
+    /// `properties` holds additional properties. Note that a refresh cannot read the `comment`
+    /// property back from the cloud.
     fn declare_faulty(&self, fault: &str, properties: &str) {
         let file = self.path("fault");
         let file = file.display();

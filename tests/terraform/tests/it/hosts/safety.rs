@@ -65,8 +65,11 @@ fn null_upgraded_state_does_not_mean_that_the_object_is_gone() {
     update_fails_without_effect("null_upgrade", "cannot upgrade the stored state");
 }
 
-/// Creates an object and abandons its stack. Then makes the provider reject imports with
-/// `ExpiredToken`, tries to adopt the object into the stack `other`, and waits for that error.
+/// Sets up an adoption that fails because the provider's credentials have expired.
+///
+/// Creates an object and abandons its stack, which leaves the object unmanaged. The stack `other`
+/// then tries to adopt the object. Returns once the provider has rejected the import with
+/// `ExpiredToken`.
 fn adopt_with_rejected_credentials(
     variables: &[(&str, &str)],
 ) -> (MultiHostFixture, NamedTempFile) {
@@ -100,8 +103,9 @@ fn object_with_the_same_name_in_another_account_is_not_updated_or_deleted() {
     let (fixture, mode) = fixture_with_mode(&[]);
     let anneal = fixture.anneal();
     fs::write(&mode, "account=111").unwrap();
-    // Anneal learns the object's account from its ARN, which the test provider returns only on
-    // refresh. Follow the create with an update, so that the ARN gets stored.
+    // Create the object and then update it, so that Anneal learns which account owns it. The
+    // account is part of the object's ARN. The test provider returns the ARN only on a refresh, so
+    // a create alone does not store it.
     for value in [1, 2] {
         declare(&fixture, value);
         anneal.ok(UP);

@@ -1,4 +1,5 @@
-//! Tests the plugins of a Terraform configuration through the planner's `Providers` interface.
+//! Tests how the planner calls the provider plugins of a Terraform configuration. The tests use the
+//! same `Providers` interface as the planner.
 
 mod calls;
 mod lock_file;

@@ -99,8 +99,8 @@ fn a_stack_keeps_its_version_until_the_constraint_excludes_it() {
         "2.0.0"
     );
 
-    // The selected provider must have been copied to the host directory, because engines do not
-    // search `.terraform`.
+    // Check that the selected provider was copied from the workspace's `.terraform` to the host
+    // directory. Engines look for providers in the host directory, but not in `.terraform`.
     let sources = ProviderSources::in_folders(&workspace.path("host"), []);
     let runtime = tokio::runtime::Runtime::new().unwrap();
     let copies = runtime.block_on(installed(&sources)).unwrap();

@@ -73,7 +73,8 @@ fn crashes_are_reported_with_the_reason() {
 
 #[test]
 fn plugin_dies_with_an_interrupted_plan() {
-    // The endpoint accepts connections and never responds, so the plan waits for the data source.
+    // Make the plan hang while it reads a data source. The provider is pointed at this listener,
+    // which accepts connections but never responds.
     let endpoint = TcpListener::bind("127.0.0.1:0").unwrap();
     let source = format!(
         r#"
