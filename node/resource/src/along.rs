@@ -12,7 +12,8 @@ use anneal_statemachine::{
 #[derive(Default)]
 pub struct ReplacementCascade {
     pub instances: Vec<InstanceId>,
-    /// The first dependent whose replacement policy is `create_first`.
+    /// The name of the first affected dependent whose replacement must be created before its old
+    /// object is deleted (`create_first`), if any.
     pub create_first: Option<Text>,
     /// Whether the replaced object explicitly sets `delete_first`, overriding the default of its
     /// type.

@@ -41,13 +41,13 @@ pub enum ComplianceError {
     Storage(#[from] io::Error),
 }
 
-/// Whether a definition is checked as a resource's desired state or as the state of an existing
-/// object.
+/// The role of a definition in a policy check: either a resource's current declaration, or the
+/// definition with which an existing object was applied.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DefinitionUse {
     Declaration,
-    /// The definition belongs to an object that may already exist. The definition's provisioners
-    /// are not checked, so that an update can still remove a forbidden provisioner.
+    /// The definition of an object that may already exist. Its provisioners are not checked,
+    /// because a forbidden provisioner would otherwise block the very update that removes it.
     Object,
 }
 
@@ -351,8 +351,8 @@ impl ComplianceCache {
             replica,
             registry,
         };
-        // Check this call's definition even though submissions are checked too. The submission may
-        // have passed its check just before the policy changed.
+        // The definition was checked when it was submitted, but the policy may have changed just
+        // afterwards. Check the definition again.
         let parameters = match is_hosted(call.type_name) {
             true => compliance.parameters(Some(call.stack))?,
             false => ParameterValues::new(),

@@ -27,16 +27,19 @@ use lookup::SourceLookup;
 use renew::DataSourceRead;
 pub use renew::PreparedConfig;
 
-/// A provider may get a secret from a data source, whose own provider may do the same, and so on.
-/// This is the maximum length of such a chain. The limit ends the recursion even if the stack
-/// changes while the chain is followed.
+/// Maximum recursion depth when resolving a provider's secrets.
+///
+/// A secret can come from a data source, whose own provider may need a secret from another data
+/// source. The limit guarantees termination even if the stack changes during the recursion.
 const MAX_PROVIDER_CHAIN: usize = 16;
 
 /// Values that take precedence over the stored ones, such as the planned values of a preview.
 pub trait NewValues {
-    /// Returns the override for an attribute: `Some(Some(value))` for a new value, `Some(None)` if
-    /// the new value is not known yet, or `None` to use the stored value. An `attribute` of `None`
-    /// means the value that `get_resource` returns.
+    /// Returns the value that overrides a stored attribute. If `attribute` is `None`, looks up the
+    /// value of `get_resource` instead.
+    ///
+    /// `None` means no override, so the stored value applies. `Some(None)` means that the value
+    /// will change, but is not known yet.
     fn new_value(&self, resource: &str, attribute: Option<&str>) -> Option<Option<KnownValue>>;
 
     /// Returns the name that `resource` has in the stored state. This is the old name if the change
@@ -73,11 +76,12 @@ pub struct ConfigSources<'a> {
     pub evaluator: &'a dyn Evaluator,
     pub stack: StackId,
     pub parameters: &'a ParameterValues,
-    /// Set if the provider call acts on the existing object of this instance.
+    /// The instance whose existing object the provider call acts on, if any.
     ///
-    /// References then resolve to the dependencies that the object was last applied with, even if
-    /// those have been replaced. For example, an object in a replaced cluster is still reached
-    /// through the old cluster. The object's [`AppliedLocation`] overrides the referenced values.
+    /// The call must reach the place where that object lives. For example, an object in a replaced
+    /// Kubernetes cluster is still in the old cluster. References therefore resolve to the
+    /// dependencies that the object was last applied with, even if they have been replaced. The
+    /// object's [`AppliedLocation`] overrides the referenced values.
     pub applied_to: Option<InstanceId>,
     pub new_values: Option<&'a dyn NewValues>,
 }
@@ -105,11 +109,10 @@ impl PublicConfig {
         (LOCATION_POINTERS.iter()).all(|pointer| self.is_known_at(pointer))
     }
 
-    /// Returns whether the two configurations definitely point to different locations.
+    /// Returns whether the two provider configurations are known to point to different locations.
     ///
-    /// A location setting is compared only if its value is known in both configurations and at
-    /// least one computes the value from an expression. All other settings are left to the
-    /// provider.
+    /// Unknown settings are ignored. So are settings that are constant in both configurations,
+    /// because the provider itself compares those.
     pub fn contradicts(&self, other: &Self) -> bool {
         LOCATION_POINTERS.iter().any(|pointer| {
             let both = [self, other];
@@ -194,9 +197,11 @@ impl ConfigSources<'_> {
         })
     }
 
-    /// Evaluates the non-secret part of `declared`, and prepares its secret expressions for later
-    /// evaluation. A reference to a resource resolves through the first instance in `dependents`
-    /// that depends on that resource.
+    /// Evaluates the non-secret settings of `declared`, and prepares the secret settings for later
+    /// evaluation.
+    ///
+    /// A referenced resource can have several instances during a replacement. `dependents` picks
+    /// among them: the first entry that depends on the resource determines the instance.
     fn prepare_for(
         &self,
         declared: &ProviderConfig,
@@ -240,10 +245,12 @@ impl ConfigSources<'_> {
         Ok(prepared)
     }
 
-    /// Prepares a new read of a data source that supplies a provider secret, such as a token.
+    /// Prepares a fresh read of a data source that supplies a provider's secret, such as an access
+    /// token.
     ///
-    /// The data source's references resolve through `dependents`, the objects that need the token.
-    /// An object that still lives on a replaced cluster thus gets a token for the old cluster.
+    /// `dependents` are the objects that need the secret. The data source's references resolve to
+    /// the instances that those objects use. For example, an object in a replaced Kubernetes
+    /// cluster gets a token for the old cluster.
     fn prepare_read(
         &self,
         resource: String,

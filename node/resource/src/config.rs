@@ -98,12 +98,11 @@ pub fn declared_config(schema: Option<&TypeSchema>, body: &[u8]) -> Option<Provi
     ProviderConfig::of(body).ok().flatten()
 }
 
-/// Returns the non-secret provider settings in a definition, which determine where the object is
-/// located. Returns null if there are none.
+/// Returns a definition's non-secret provider settings, or null if it has none. The engine compares
+/// these settings to detect that an object must move to another location.
 ///
-/// Always returns null for a resource from a Terraform configuration, so that the engine never sees
-/// its location change. A Terraform plan does not replace an object when its provider configuration
-/// changes, and the engine must follow the plan.
+/// Always returns null for a resource from a Terraform configuration. Terraform does not replace an
+/// object when its provider configuration changes, so the engine must not do so either.
 pub fn public_config(schema: Option<&TypeSchema>, body: &[u8]) -> Value {
     if body.starts_with(HCL_BODY_PREFIX) {
         return Value::Null;

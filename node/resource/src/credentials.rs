@@ -14,9 +14,10 @@ use anneal_statemachine::{
 /// change rewrites the record. Older logs may contain the previous secret, which is no longer
 /// stored and so cannot be masked.
 pub const ROTATION_MARKER: &str = "$rotation";
-/// The name of an empty record that tracks when a policy last changed the OS user or the
-/// environment with which the namespace's processes run. Each such change rewrites the record. The
-/// policy's own record can be deleted, but this marker never is.
+/// Name of an empty marker record. The record is rewritten whenever a policy changes the OS user or
+/// the environment of the namespace's processes, and so dates the last such change.
+///
+/// The policy's own record cannot serve this purpose, because it can be deleted.
 pub const IDENTITY_MARKER: &str = "$identity";
 
 /// Returns a write that stores the empty record named `marker` again, such as `ROTATION_MARKER`.
@@ -60,8 +61,11 @@ pub fn last_rotation_ms(state: &StateMachine, namespace: &str) -> Option<u64> {
     marker.map(|record| record.updated_ms)
 }
 
-/// Returns the record of the latest change to the secrets or the identity of `namespace`. Plans and
-/// observations from before that change may describe the objects of another account.
+/// Returns the record of the latest change to the namespace's secrets, OS user or process
+/// environment.
+///
+/// Such a change can switch the namespace to another cloud account, so older plans and drift checks
+/// may describe different objects.
 pub fn last_change<'a>(state: &'a StateMachine, namespace: &str) -> Option<&'a Record> {
     let records = state.records(RecordKind::Secret, Some(namespace));
     records

@@ -30,8 +30,8 @@ pub fn keep_values(paths: &IgnoredPaths, kept: &Values, desired: &mut PartlyEval
         Json::from(desired.properties.clone()),
     );
     desired.unknown.retain(|pointer| {
-        // An unknown value at an ignored path is now known, because it was copied from `kept`. The
-        // exception is a new list item, for which `kept` had no value to copy.
+        // Values at ignored paths were just copied from `kept`, so they are no longer unknown. A
+        // new list item stays unknown, because `kept` had no value for it.
         let is_new_item = now.pointer(pointer).is_some() && kept.pointer(pointer).is_none();
         is_new_item || !paths.covers_pointer(pointer)
     });

@@ -41,7 +41,8 @@ pub struct UnreadableValue {
     pub(crate) message: String,
 }
 
-/// The values produced by the completed steps of a chunk, by resource name.
+/// The attribute values that earlier actions of a chunk produced, by resource name. A chunk is a
+/// sequence of actions that one engine runs without waiting for their results to be committed.
 #[derive(Clone, Debug, Default)]
 pub struct ChunkValues(BTreeMap<Text, Vec<Value>>);
 

@@ -56,7 +56,8 @@ impl Host {
         }
     }
 
-    /// Returns a placeholder host for a worker. No resources are bound to such a host.
+    /// Returns a synthetic host id for the engine of an external worker process. No resource is
+    /// ever tied to such a host.
     pub(crate) fn for_worker(name: &str) -> Self {
         Self {
             id: format!("worker {name}"),
@@ -94,9 +95,9 @@ impl Host {
             let mut engines = machine.engines();
             engines.any(|engine| *engine.row.host == **unhashed)
         });
-        // At feature level 0, the cluster can still be downgraded to Anneal's first release, which
-        // uses the unhashed machine id. Use that id too, so that a downgrade does not change the
-        // host id.
+        // Anneal's first release uses the unhashed machine id as the host id. A cluster at feature
+        // level 0 can still be downgraded to that release. Use the unhashed id in that case, so
+        // that the host id survives a downgrade.
         let may_downgrade = replica.level().get() == 0 && hashed(unhashed) == self.id;
         match is_known || may_downgrade {
             true => Ok(unhashed.clone()),

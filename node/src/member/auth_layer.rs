@@ -97,9 +97,9 @@ impl AuthLayer {
                 .authenticate(&connection, request.headers()),
             needs,
         ) {
-            // Authentication failed, but this method also accepts a resource's signal token in the
-            // request body. Admit the caller as anonymous. As for public methods, do not register
-            // an open call on the connection.
+            // Authentication failed, but the request body may contain a resource's signal token,
+            // which this method also accepts. Admit the caller as anonymous. Do not register the
+            // call, so that its connection can still be evicted.
             (Err(_), RequiredAccess::RoleOrResourceToken(_)) => {
                 let permit = Permit::issue(Caller::anonymous(), needs)?;
                 request.extensions_mut().insert(permit);
@@ -193,8 +193,8 @@ impl AuthLayer {
             .authenticate(&connection, request.headers())
             .is_err()
         {
-            // Do not register an unauthenticated call as open, because that would protect its
-            // connection from eviction.
+            // A connection with a registered call is never evicted. Do not register this call, so
+            // that an unauthenticated client cannot hold on to a connection.
             return Ok(None);
         }
         let is_http1 = request.version() < Version::HTTP_2;

@@ -30,7 +30,8 @@ use super::auth_layer::AuthLayer;
 
 const SESSION_PATH: &str = "/ui/session";
 const SIGN_ON_PATH: &str = "/ui/sign-on";
-/// Header that carries the second half of the session secret.
+/// A browser's session secret is split between a cookie and this header, which carries the second
+/// half.
 const SESSION_KEY_HEADER: &str = "x-anneal-key";
 
 /// Request extension that marks a request as belonging to a valid session. Other websites cannot
@@ -54,9 +55,11 @@ enum SignInCredential {
     },
 }
 
-/// A request to start single sign-on. The state of the pending login is kept in the browser, so
-/// that unauthenticated requests occupy no memory on the member. The browser may choose
-/// `redirect_uri`, because the identity provider accepts only registered URIs.
+/// A browser's request to start single sign-on.
+///
+/// The browser holds the state of the pending login, so unauthenticated requests use no memory on
+/// the member. Letting the browser choose `redirect_uri` is safe, because the identity provider
+/// accepts only registered URIs.
 #[derive(Deserialize)]
 struct SignOnRequest {
     issuer: String,
@@ -184,8 +187,8 @@ impl BrowserAuth {
         cookies.find_map(join_halves)
     }
 
-    /// Builds the `Set-Cookie` header for the first half of a session secret. An empty `half`
-    /// deletes the cookie.
+    /// Builds the `Set-Cookie` header for a session. The cookie holds only the first `half` of the
+    /// session secret; the UI sends the rest in a header. An empty `half` deletes the cookie.
     fn cookie(
         &self,
         half: &str,

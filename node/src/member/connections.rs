@@ -50,7 +50,8 @@ struct ConnectionState {
     idle_since: u64,
     /// The client certificate presented on the connection, if any.
     certificate: Option<Arc<CallCredentials>>,
-    /// Whether the client uses HTTP/1, and is therefore silent while awaiting a response.
+    /// Whether the client uses HTTP/1. Such a client sends nothing while it waits for a response,
+    /// so silence does not mean that the client is dead.
     is_http1: bool,
     /// Whether a cluster member has used the connection. Such connections are never evicted.
     is_member: bool,

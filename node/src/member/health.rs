@@ -40,8 +40,8 @@ pub(super) async fn report(context: Context, reporter: HealthReporter) {
     loop {
         let is_ready = match not_ready_reason(&context) {
             None => true,
-            // Lagging behind the leader keeps a member from becoming ready, but does not make a
-            // ready member unready.
+            // Keep the previous status while lagging behind the leader. A member must catch up to
+            // become ready, but stays ready if it falls behind later.
             Some(NotReadyReason::Behind) => serving,
             Some(NotReadyReason::ShuttingDown | NotReadyReason::NoLeader) => false,
         };

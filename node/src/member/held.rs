@@ -5,8 +5,8 @@ use anneal_statemachine::{StateMachine, id::InstanceId, outcome::HoldReason};
 /// Maximum number of held actions that the alarm describes individually.
 const MAX_DESCRIBED: usize = 3;
 
-/// Returns the alarm's text, or `None` if no action is held. The text contains names but no
-/// provider messages, which could contain secrets.
+/// Returns the text of the alarm about actions that await approval, or `None` if no action does.
+/// Provider messages are left out, because they could contain secrets.
 pub(super) fn describe_held(state: &StateMachine) -> Option<String> {
     let (mut total, mut described) = (0, Vec::new());
     for stack in state.stacks().filter(|stack| stack.held > 0) {

@@ -193,8 +193,8 @@ async fn open_files(
     opened.unwrap_or_else(|panic| Err(io::Error::other(panic).into()))
 }
 
-/// Loads the identity of a previously used data directory and refreshes the roster from the other
-/// members. Returns `None` for a new directory.
+/// Loads the member's identity from an existing data directory, and updates its list of peers (the
+/// roster) by contacting them. Returns `None` for a new directory.
 async fn resume_identity(
     config: &Config,
     log: &LogStore,
@@ -362,8 +362,8 @@ impl Member {
     /// Shuts down gracefully: stops starting actions, transfers leadership, and waits up to the
     /// drain timeout for running actions.
     pub async fn shutdown(self) -> io::Result<()> {
-        // Drain the components before setting `draining`, because tasks that watch the flag assume
-        // that no new action can start once it is set.
+        // Tasks that watch `draining` assume that no action can start once the flag is set. Stop
+        // the components from starting actions first.
         self.parts.iter().for_each(|part| part.drain());
         self.context.draining.send_replace(true);
         self.hand_over().await;
@@ -388,8 +388,9 @@ impl Member {
         drop(parts);
         let replica = context.replica.clone();
         drop(context);
-        // Wait for the listener while stopping the replica, because streams from peers end only
-        // when Raft stops. Cancel any stream that is still open after the grace period.
+        // Stop the listener and the replica concurrently: the listener waits for streams from
+        // peers, which end only when Raft stops. Cancel any stream that is still open after the
+        // grace period.
         let listener = async {
             let Some((mut serving, abort)) = listener else {
                 return;

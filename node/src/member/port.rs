@@ -85,9 +85,9 @@ impl Service<Request<Body>> for PortService {
     }
 
     fn call(&mut self, mut request: Request<Body>) -> ResponseFuture {
-        // Members set this header when they call a URL for a namespace, such as a webhook. If that
-        // URL points back at this port, the socket belongs to the member's own Unix user. Ignore
-        // the local user, so that the namespace does not gain that user's access.
+        // A namespace can make a member call a URL, such as a webhook, that points back at this
+        // port. The request would then be authenticated as the member's own Unix user. Members mark
+        // such requests with this header, so ignore the local user if the header is present.
         if request
             .headers()
             .contains_key(anneal_provider::SANDBOX_HEADER)

@@ -249,8 +249,8 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
         .map_err(|source| write_error(&previous_dir, source))?;
     staging.commit(target)?;
     drop(directory);
-    // Mark the old directory as closed. Failing to do so is not fatal, because a member started
-    // from it learns from its peers that the cluster was re-bootstrapped.
+    // Mark the old data directory as closed, so that no member starts from it. A failure is not
+    // fatal: such a member would learn from its peers that the cluster has been replaced.
     let why = "its cluster was re-bootstrapped from this directory";
     if let Err(error) = directory::close(&previous_dir, why) {
         tracing::warn!(path = %previous_dir.display(), %error, "failed to mark the previous data directory as closed");
@@ -265,8 +265,8 @@ async fn open_offline(
 ) -> Result<(LogStore, ReplicaStorage), MemberError> {
     let mut offline = Config::new(directory.path());
     offline.encryption.clone_from(&config.encryption);
-    // A capacity of 0 disables the engine, so `Encryption::open` does not touch the keys in the
-    // directory that this host's engines share.
+    // Disable the engine by setting its capacity to 0. Otherwise, `Encryption::open` would also
+    // open the keys in the host directory, which this host's engines share.
     offline.capacity = 0;
     let encryption = Encryption::open(&offline).await?;
     let cache_bytes = config.replica.log_cache_bytes;

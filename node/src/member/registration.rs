@@ -53,8 +53,8 @@ fn registration_state(context: &Context) -> Registration {
     match membership.get_node(&context.replica.member_id()) {
         Some(node) if node.address == context.address => Registration::Current,
         Some(_) => Registration::NeedsUpdate,
-        // Other members are listed, but this member is not. An empty membership (the next arm)
-        // instead means that this member was never admitted and must register.
+        // The membership lists other members, but not this member. If the membership is empty
+        // instead, this member was never admitted and must register.
         None if membership.nodes().next().is_some() => Registration::NotListed,
         None => Registration::NeedsUpdate,
     }
@@ -75,15 +75,14 @@ async fn until_removed(context: &Context, identity: &mut Identity) {
         let outcome = match registration_state(context) {
             Registration::NeedsUpdate => register(context, identity).await,
             // No leader has been in contact for a while, so ask the peers whether this member was
-            // removed. The local membership is unreliable in both directions: a removed member may
-            // still be listed, and a new member is not listed while replaying old log entries.
+            // removed. The local membership cannot answer that. A removed member may still be
+            // listed, and a new member is unlisted until it has replayed the log.
             Registration::Current | Registration::NotListed
                 if last_leader_contact.elapsed() > REMOVAL_CHECK_DELAY =>
             {
                 last_leader_contact = Instant::now();
-                // Normally, ask only for an address update (`moves`). If this member's admission
-                // was never confirmed, ask to join instead, because the log entry that added the
-                // member may not have been committed.
+                // If this member's admission was never confirmed, its log entry may have been lost,
+                // so ask to join again. Otherwise, set `moves` to ask only for an address update.
                 let moves = identity.standing() != Standing::Joins;
                 enlist_via_peers(context, identity, moves).await
             }
@@ -99,8 +98,8 @@ async fn until_removed(context: &Context, identity: &mut Identity) {
 /// The outcome of a registration attempt.
 #[derive(PartialEq, Eq)]
 enum EnlistOutcome {
-    /// No peer reported that this member was removed. If the request succeeded, the change will
-    /// appear in the Raft membership.
+    /// The registration is unconfirmed, but no peer reported this member as removed. A successful
+    /// request shows up later in the Raft membership.
     Pending,
     /// The member was removed from the cluster.
     Removed,

@@ -6,8 +6,8 @@ use anneal_statemachine::id::StackId;
 use anneal_store::replica::Leadership;
 use async_trait::async_trait;
 
-/// Lets the dispatcher ask the submitter to roll back a stack, or to recompile its template once
-/// deferred values are known.
+/// Adapts `Submitter` to the `AutoReviser` trait. The dispatcher uses this trait to roll back
+/// failed stacks, and to recompile a template when a value that it needs becomes known.
 pub(super) struct Revisions(pub(super) Submitter);
 
 #[async_trait]

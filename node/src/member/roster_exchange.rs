@@ -147,9 +147,9 @@ pub(super) async fn check_with_peers(
                 // is still running.
                 tracing::error!("{}", duplicate_cluster_message(&new_member_address));
             }
-            // Report that the data directory was rolled back only now, after contacting all peers.
-            // A later peer might have found another process with this member's id, which is the
-            // more useful error.
+            // All peers have been contacted, so report a rolled-back data directory now. This error
+            // was postponed in case another peer reported a duplicate process with this member's
+            // id, which is more useful.
             return rolled_back.map_or(Ok(()), |error| Err(MemberError::RolledBack(error)));
         }
         let responses = next.into_iter().map(async |address| {
@@ -371,9 +371,9 @@ async fn try_exchange(
                 return Err(status.message().into());
             }
             Ok(peer) if descends_from(&peer.cluster_id, &own.cluster_id) => {
-                // The peer's cluster was restored or recovered from this cluster, and both must
-                // never manage the same resources. Stop this member, unless the new cluster is
-                // still paused and this cluster still has a leader.
+                // The peer's cluster was restored or recovered from this cluster. The two must
+                // never manage the same resources. Stop this member if the new cluster has been
+                // resumed, or if this cluster has no leader.
                 if is_resumed(replica.channels(), &address).await || !wait_for_leader(context).await
                 {
                     let why = left_behind_message(&address);
@@ -436,7 +436,8 @@ pub(super) fn root_cause(status: &Status) -> String {
     text
 }
 
-/// Returns the warning for a running cluster that has also been re-bootstrapped elsewhere.
+/// Returns the warning to log when this cluster is still running, although a second cluster has
+/// been restored or recovered from its files.
 fn duplicate_cluster_message(new_member_address: &str) -> String {
     format!(
         "{new_member_address} belongs to a cluster that was re-bootstrapped from this \

@@ -28,7 +28,7 @@ pub struct CurrentStack {
     pub id: StackId,
     /// The newest revision.
     pub revision: Revision,
-    /// The last revision that settled.
+    /// The last revision at which the stack converged. This is the default target of a rollback.
     pub settled_revision: Revision,
     /// The stack's options.
     pub options: StackOptions,
@@ -42,8 +42,9 @@ pub struct CurrentStack {
     pub paused: bool,
     /// Set if a failure has stopped the stack.
     pub stop: Option<StopReason>,
-    /// Whether a large change is still being applied in steps. Until it finishes, the desired state
-    /// can be read, but the resources' state and the change's history cannot.
+    /// Whether a large change is committed but only partly applied. In the meantime, the new
+    /// declarations can be read, but the resources' status and the change's history are not
+    /// available.
     pub has_pending_changes: bool,
 }
 
@@ -123,10 +124,11 @@ pub trait StackReader: Send + Sync {
     /// Returns an error if storage cannot be read, or the definition does not exist.
     fn definition(&self, digest: Digest) -> Result<DefinitionRow, SubmitError>;
 
-    /// Returns the stack-level values that `revision` replaced, or `None` if that history is no
-    /// longer retained.
+    /// Returns the stack's template head, parameters and other stack-wide values from just before
+    /// `revision`. Returns `None` if that history has been pruned.
     ///
     /// # Errors
+    ///
     /// Returns an error if storage cannot be read.
     fn revision(
         &self,
@@ -145,8 +147,8 @@ pub trait StackReader: Send + Sync {
         revision: Revision,
     ) -> Result<Vec<(Text, Option<DesiredRow>)>, SubmitError>;
 
-    /// Returns only the names in [`Self::resource_history`], or `None` if they are not available
-    /// without reading storage.
+    /// Returns the names of the resources that `revision` changed, as a cheaper form of
+    /// [`Self::resource_history`]. Returns `None` if the names would have to be read from storage.
     fn changed_names(&self, _stack: StackId, _revision: Revision) -> Option<Vec<Text>> {
         None
     }
@@ -171,8 +173,8 @@ pub fn each_desired(
     }
 }
 
-/// Like [`each_desired`], but skips the contents of nested templates and groups. Reads at most a
-/// page of each composite's contents.
+/// Like [`each_desired`], but visits only top-level resources. Skipping a nested template or group
+/// costs at most one page read, whatever its size.
 pub(crate) fn each_top_level(
     stored: &dyn StackReader,
     stack: StackId,

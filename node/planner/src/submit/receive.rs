@@ -175,7 +175,7 @@ fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<
     )))
 }
 
-/// Returns whether the header's verb changes a stack without a template.
+/// Returns whether the request is a delete or a rollback. Neither comes with a template.
 pub(crate) fn is_revert(header: &v1::SubmitHeader) -> bool {
     matches!(header.verb(), v1::Verb::Delete | v1::Verb::Rollback)
 }
@@ -425,7 +425,8 @@ impl SubmissionReceiver {
     /// Returns an error if the header, document or end marker is missing, or an export is invalid.
     pub fn finish(self) -> Result<ReceivedSubmission, SubmitError> {
         if !self.is_complete {
-            // Applying a truncated template would delete the resources in the missing part.
+            // Reject an incomplete upload. A truncated template may still be valid, and applying it
+            // would delete the resources that were cut off.
             return Err(SubmitError::Argument(
                 "the submission is incomplete: the upload ended early".to_owned(),
             ));

@@ -52,8 +52,8 @@ pub(crate) fn detect_renames(
             continue;
         };
         let definition_row = stored.definition(digest)?;
-        // If the resource was renamed earlier and its former name is declared again, treat the
-        // change as the reverse rename, so that the object is kept.
+        // Detect an undone rename. If this resource was renamed from A, and A is now declared
+        // again, rename it back so that the object is kept.
         let before = desired.policy.as_ref().and_then(|it| it.moved_from.clone());
         let before = before.filter(|before| {
             types.get(before) == Some(&definition_row.type_name) && !moves.contains_key(before)
@@ -162,8 +162,8 @@ fn explicit_moves(
             }
             None => {
                 let existing = stored.desired(current.id, new).and_then(|it| it.definition);
-                // The target of the move has no definition, because a condition disables it. Ignore
-                // the move, so that the old resource is deleted.
+                // If the move's target has no definition, a condition has disabled it. Ignore the
+                // move in that case, so that the old resource is deleted.
                 let Some(_) = existing else { continue };
                 format!("{new} already exists and has its own object")
             }

@@ -218,9 +218,11 @@ fn content<T>(
     }
 }
 
-/// Returns the names of the resources that satisfy `so` in changes that are committed but not fully
-/// applied yet. A resource that is applied during this scan may be missed, so the caller must scan
-/// the stack's resources afterwards.
+/// Scans the stack's large changes that are committed but only partly applied, and returns the
+/// pending resources that match the predicate `so`.
+///
+/// A resource that is applied during the scan may be missed. The caller must therefore scan the
+/// stack's stored resources afterwards.
 fn waiting(
     replica: &Replica,
     stack: StackId,

@@ -77,9 +77,11 @@ impl Compiler {
     }
 }
 
-/// Returns the revision that a rollback restores. Starts from `to`, or by default from the last
-/// settled revision. If that revision is directly followed by revisions that the cluster created to
-/// expand groups or nested templates, returns the last of those.
+/// Returns the revision that a rollback to `to` actually restores. `to` defaults to the last
+/// revision that converged.
+///
+/// The cluster may follow a user's revision with automatic revisions that fill in groups or nested
+/// templates. The rollback then restores the last of those.
 ///
 /// # Errors
 ///
@@ -106,7 +108,8 @@ pub(crate) fn rollback_target(
     Ok(to)
 }
 
-/// Returns the state machine's rejection for deleting the stack, so that a preview reports it too.
+/// Fails if the stack or any of its resources is protected against deletion. Mirrors the state
+/// machine's check, so that a preview shows the same error.
 fn check_deletable(
     stored: &dyn StackReader,
     current: &CurrentStack,

@@ -71,8 +71,10 @@ fn remove_all(stored: &dyn StackReader, current: &CurrentStack) -> Difference {
     }
 }
 
-/// The earlier values of everything that changed since the target revision. Stack options are not
-/// rolled back, so that `on_failure: rollback` still applies to the next change.
+/// The values that a rollback restores: everything that has changed since the target revision, as
+/// it was at that revision.
+///
+/// Stack options are excluded, so that `on_failure: rollback` still applies to the next change.
 struct RollbackTarget {
     head: Option<Digest>,
     parameters: Option<Digest>,
@@ -144,8 +146,8 @@ impl RollbackTarget {
         })
     }
 
-    /// Returns the target revision's parameter values, but with the current provider secrets and
-    /// the current record of processed signals.
+    /// Returns the parameter values that a rollback restores. Two kinds of values are not rolled
+    /// back: provider secrets, and the record of which signals have been processed.
     fn restore_parameters(
         &self,
         frontend: &dyn Frontend,
@@ -220,8 +222,8 @@ pub(crate) fn restore_resource(
     })
 }
 
-/// Returns the earlier blob if it differs from the current blob. If no earlier blob exists, the
-/// stack keeps its current blob.
+/// Reads the blob that a rollback must restore. Returns `None` if the stack keeps its current blob,
+/// because `earlier` is absent or equal to `latest`.
 fn restore_blob(
     stored: &dyn StackReader,
     latest: Option<Digest>,
@@ -236,12 +238,12 @@ fn restore_blob(
     }
 }
 
-/// Prevents the cluster from recompiling a stack into the failed state again after an automatic
-/// rollback.
+/// Keeps an automatic rollback from being undone by the next recompilation.
 ///
-/// A group's contents can depend on another resource's attribute, which may still have the value
-/// that caused the failure. This function marks such values as rejected. The resources that depend
-/// on them then report an error until the values change.
+/// Suppose that a group's size comes from another resource's attribute, and a new value made the
+/// stack fail. After the rollback, the attribute may still have that value, which would be applied
+/// again. This function marks such values as rejected. Resources that depend on them report an
+/// error until the values change.
 pub(crate) fn reject_failed_values(
     frontend: &dyn Frontend,
     stored: &dyn StackReader,
@@ -295,8 +297,9 @@ pub(super) fn sort_by_dependencies(set: Vec<SetResource>) -> Vec<SetResource> {
         }
     }
     let Ok(order) = needs.order() else {
-        // Accepted revisions contain no cycles. Should a cycle occur anyway, the check at proposal
-        // time reports the error.
+        // The dependencies form a cycle, which should be impossible in a revision that was once
+        // accepted. Return the resources unsorted; the cycle is reported when the change is
+        // proposed.
         return set;
     };
     let mut set: Vec<Option<SetResource>> = set.into_iter().map(Some).collect();

@@ -42,9 +42,9 @@ pub(crate) fn policy(
         let resource = state.resource(state.resource_named(current_stack.id, name)?)?;
         let current = resource.current?;
         let is_policy = is_scaling_policy(state.definition(current.row.definition)?.0);
-        // A scaling policy normally acts only when settled. However, the policy depends on its
-        // group, so a failed member keeps it from settling. If the stack cannot make progress, let
-        // the policy act anyway, so that it can still shrink the group.
+        // A scaling policy normally handles signals only once its own resource has settled. The
+        // policy depends on its group, so a failed group member would block it indefinitely. If the
+        // stack is stuck, let the policy act anyway, so that the group can still shrink.
         let is_blocked = resource.unsettled > 0 && !state.stack(current_stack.id)?.can_progress;
         let can_act = resource.phase == Some(Phase::Settled) || is_blocked;
         (is_policy && can_act).then_some((current.id, current.row.definition))
@@ -123,7 +123,7 @@ pub(crate) trait Activity {
     ) -> Result<Option<MemberChange>, SubmitError>;
 }
 
-/// The effect of the signals that were accepted.
+/// The group resizes that result from the accepted scaling signals.
 pub(crate) struct Accepted {
     /// Names of the policies that received an accepted signal.
     pub(crate) policies: Vec<Text>,
@@ -184,8 +184,8 @@ pub(crate) fn accept(
                 }
                 .put(&mut scaled, group);
                 record(policies, (policy, row), revision).put(&mut scaled, group);
-                // Ignore the remaining signals, because they arrived before this resize could
-                // finish.
+                // This signal has started a resize. The group's remaining signals arrived before
+                // that resize could finish, so ignore them.
                 break;
             }
         }
@@ -230,7 +230,8 @@ fn record(policies: &[Policy], (signalled, row): Signal<'_>, revision: u64) -> L
     }
 }
 
-/// Rejects signals that arrived while the group's members were changing, or during a cooldown.
+/// Filters the scaling signals of a resource group. A signal is ignored if it arrived while the
+/// group's members were changing, or during a cooldown.
 struct Gate<'a> {
     group: &'a str,
     activity: &'a dyn Activity,
@@ -239,7 +240,8 @@ struct Gate<'a> {
     last: Option<LastScaling>,
     /// When the cooldown started. As in Heat, a failed resize does not start a cooldown.
     cooldown_from_ms: Option<u64>,
-    /// Signals at or before this log index are outdated, because the members have changed since.
+    /// The log index of the last change to the group's members. Scaling signals at or before this
+    /// index are outdated and ignored.
     changed_at: u64,
 }
 
@@ -276,8 +278,8 @@ impl<'a> Gate<'a> {
         if signal.index <= self.changed_at || self.cooldown_from_ms.is_some_and(is_cooling) {
             return Ok(false);
         }
-        // Also ignore the signal if the members were still changing after it arrived, for example
-        // because of a stack update.
+        // Ignore the signal if any member of the group has changed since the signal arrived, for
+        // example because of a stack update.
         let change = self.activity.last_change(self.group, signal.index, 0)?;
         if let Some(change) = change {
             self.changed_at = change.index;
@@ -299,7 +301,8 @@ fn adjusted_size(size: u64, properties: &Map<String, Value>) -> u64 {
         Some("exact_capacity" | "ExactCapacity") => to_integer(adjustment),
         Some("percent_change_in_capacity" | "PercentChangeInCapacity") => {
             let delta = size as f64 * adjustment / 100.0;
-            // As in Heat, round a delta below 1 away from zero, and truncate larger deltas.
+            // Round as Heat does: a change of less than one member is rounded away from zero, so
+            // 0.3 becomes 1. Larger changes are truncated, so 2.7 becomes 2.
             let delta = match delta.abs() < 1.0 {
                 true => to_integer(delta.signum() * delta.abs().ceil()),
                 false => to_integer(delta.trunc()),

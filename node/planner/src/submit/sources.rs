@@ -16,7 +16,8 @@ pub enum SourceSelector<'a> {
     /// Selects a stack by id, by `NAMESPACE/NAME`, or by a plain name in the namespace of the stack
     /// being compiled.
     Reference(&'a str),
-    /// Selects the stack that has replaced the Terraform state at this backend location.
+    /// Selects the stack whose Terraform configuration declares this backend. The stack takes the
+    /// place of the backend's state file.
     Backend(&'a str),
 }
 
@@ -44,7 +45,8 @@ pub(super) enum Sources<'a> {
     Current {
         reader: &'a dyn OutputReader,
         header: &'a v1::SubmitHeader,
-        /// Each source is read only once, so that all definitions see the same values.
+        /// The stacks whose outputs have been read so far. Each stack is read only once, so that
+        /// all resources see the same values.
         read: RefCell<BTreeMap<String, Rc<SourceStack>>>,
     },
     /// The cluster is recompiling a stored stack without a user's request, and reuses the output
@@ -73,7 +75,9 @@ impl<'a> Sources<'a> {
         }
     }
 
-    /// Implements `Catalog::source_stack`. `before` holds the previous revision's parameters.
+    /// Returns the outputs of the stack that `reference` names, for `Catalog::source_stack`.
+    /// `before` holds the previous revision's parameters, from which `Recorded` takes the saved
+    /// outputs.
     pub(super) fn get(
         &self,
         reference: &str,

@@ -10,12 +10,11 @@ use super::error::TooLarge;
 
 /// Target size limit of one entry, in bytes. A larger resource gets an entry of its own.
 const MAX_ENTRY_BYTES: usize = 1024 * 1024;
-/// Maximum number of items in each log entry of a split change, so that applying an entry cannot
-/// delay a heartbeat.
+/// Maximum number of items per log entry. Larger changes are split, so that applying an entry
+/// cannot delay a heartbeat.
 ///
-/// A change with more items is split. In deciding whether to split, each resource and each of its
-/// dependencies counts as an item. The dependencies of removed resources are not known here, and
-/// are not counted.
+/// When deciding whether to split, both resources and their dependencies count as items.
+/// Dependencies of removed resources do not count, because they are unknown here.
 const MAX_ITEMS: usize = 500;
 /// Upper bound of an item's fixed overhead (digests, lengths and policy), in bytes.
 const ITEM_OVERHEAD: usize = 160;
@@ -86,8 +85,8 @@ pub(crate) fn check(difference: &Difference) -> Result<(), TooLarge> {
 /// too slow for an async thread.
 pub(crate) fn is_large(difference: &Difference) -> bool {
     let names = difference.set.len() + difference.remove.len();
-    // Both resources and dependency edges count as items. Skip counting the edges if the resources
-    // alone exceed the limit.
+    // The limit applies to resources and dependency edges together. Count the edges only if the
+    // resources alone are within the limit.
     names > MAX_ITEMS || {
         let set: usize = difference.set.iter().map(item_count).sum();
         set + difference.remove.len() > MAX_ITEMS

@@ -1,9 +1,10 @@
-//! Suspends and resumes stacks by setting a flag in the definition of each resource that supports
-//! suspension. Engines then converge on those definitions as usual.
+//! Suspends and resumes stacks. A flag is set in the definition of each resource that supports
+//! suspension, and engines apply the change as an ordinary update.
 //!
-//! Convergence updates a dependency first, but a software deployment that runs on `SUSPEND` needs
-//! its server to be running. Such deployments are therefore flagged in earlier revisions, dependents
-//! first, and the last revision flags the remaining resources.
+//! Updates run in dependency order, so a server would be suspended before its software deployments.
+//! However, a deployment that runs on `SUSPEND` needs a running server. Suspending therefore takes
+//! several revisions: such deployments are flagged first, in reverse dependency order, and all
+//! other resources last.
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -130,8 +131,10 @@ fn pending_deployment(
     })
 }
 
-/// Keeps in `set` only the software deployments to suspend next. Dependents are suspended first, so
-/// these are the `pending` deployments that have no direct or transitive dependent in `pending`.
+/// Reduces `set` to the software deployments that can be suspended now.
+///
+/// Deployments are suspended in reverse dependency order. A deployment must therefore wait while
+/// any deployment in `pending` depends on it, directly or indirectly.
 fn retain_last_dependents(
     replica: &Replica,
     stack: StackId,

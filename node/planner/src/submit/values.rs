@@ -73,7 +73,8 @@ impl StackValues<'_> {
             },
         )?;
         let Some(row) = row else {
-            // The object exists but does not report this attribute.
+            // The object exists but has not reported this attribute, so the value is null instead
+            // of unknown.
             return Some(KnownValue {
                 value: serde_json::Value::Null,
                 sensitive: false,

@@ -13,9 +13,11 @@ use crate::submit::{
 };
 
 impl Submitter {
-    /// Checks a change against the namespace's policy. The returned `Turn` acts as a lock: the
-    /// caller holds it until the change is committed, so that concurrent changes cannot together
-    /// exceed a limit. See [`Admission::check`] for the returned `StackVersion`.
+    /// Checks a change against the namespace's policy.
+    ///
+    /// Hold the returned `Turn` until the change is committed. The `Turn` is a lock that keeps
+    /// concurrent changes from together exceeding a limit. See [`Admission::check`] for the
+    /// returned `StackVersion`.
     pub(super) async fn admit(
         &self,
         context: &ChangeContext,
@@ -47,7 +49,8 @@ impl Submitter {
         Ok((difference, base, turn))
     }
 
-    /// Fails if the stack `name` has an object that the namespace's policy forbids.
+    /// Checks the existing objects of the stack `name` against the namespace's policy. Passes if
+    /// the stack or the policy does not exist.
     pub(super) async fn check_objects(
         &self,
         namespace: &str,

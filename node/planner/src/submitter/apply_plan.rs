@@ -16,9 +16,11 @@ use crate::{preview::PlanEffects, submit::SubmitError};
 const MAX_OBSERVATIONS_PER_ENTRY: usize = 256;
 
 impl Submitter {
-    /// Commits `difference`, and the additional log entries for the approvals and drift
-    /// observations in `effects`. If `limits_consent` is set, the change authorizes only the
-    /// deletions and replacements that its plan lists.
+    /// Commits a planned change, along with the approvals and drift observations in `effects`. This
+    /// can take several log entries.
+    ///
+    /// If `limits_consent` is set, only the deletions and replacements that the plan lists are
+    /// approved.
     pub(super) async fn propose_planned(
         &self,
         context: &ChangeContext,
@@ -71,9 +73,9 @@ impl Submitter {
             return Ok(index);
         }
         self.commit_observations(observations).await?;
-        // Approve the `listed` actions again. Committing the observations has invalidated the
-        // earlier approvals, and may have put a repair on hold. The user already saw this drift in
-        // the plan, so the approval still applies.
+        // Recording the drift has invalidated the approvals committed above, and a repair may now
+        // be waiting for approval. The user already saw this drift in the plan, so approve the
+        // plan's actions (`listed`) again.
         self.replica.read(|state| {
             listed.repair.retain(|id| {
                 state
@@ -111,9 +113,10 @@ impl Submitter {
     }
 }
 
-/// Removes and returns as many approvals as fit in one log entry. Drift repairs go first. Until a
-/// repair is approved, the stack can count as converged, and any other approvals would then expire
-/// immediately.
+/// Takes as many approvals as fit in one log entry, starting with drift repairs.
+///
+/// The order matters because approvals expire when the stack converges. A stack whose repairs are
+/// not approved yet can count as converged, so other approvals would expire at once.
 fn take_batch(approval: &mut Approval) -> Approval {
     let take = |ids: &mut Vec<InstanceId>, limit: usize| -> Vec<InstanceId> {
         ids.drain(..ids.len().min(limit)).collect()

@@ -1,6 +1,8 @@
-//! Implements `on_failure: rollback` by proposing a rollback to the last settled revision. The
-//! proposal names the failed revision, so the state machine accepts it only once, and only while
-//! the rollback is still due.
+//! Implements `on_failure: rollback`, which returns a failed stack to the last revision that
+//! converged.
+//!
+//! The proposal names the failed revision. The state machine can thus reject a duplicate, or a
+//! rollback that is no longer needed.
 
 use anneal_statemachine::{
     command::{Change, StackAction},
@@ -29,8 +31,8 @@ impl Submitter {
         let Some(now) = self.replica.stack(&namespace, &name) else {
             return Ok(());
         };
-        // A newer change is still being applied, so its history cannot be read yet. The rollback
-        // stays due until then.
+        // A rollback needs the stack's history, which cannot be read while a newer change is only
+        // partly applied. The stack stays marked for rollback, and is tried again later.
         if now.has_pending_changes {
             return Ok(());
         }
@@ -52,8 +54,8 @@ impl Submitter {
             failed: Some(failed),
         };
         let gone_back = match to == Revision(0) && last == Some(StackAction::Adopt) {
-            // The failed change created the stack by adopting existing objects. As in Heat, abandon
-            // the stack and keep the objects.
+            // The failed change created the stack by adopting existing objects. A rollback would
+            // delete those objects. As in Heat, abandon the stack instead, which keeps them.
             true => {
                 let base = Some(failed);
                 self.change(&asked, Change::Abandon { base }).await

@@ -23,7 +23,7 @@ use crate::{
 /// Maximum size of one part of a plan's document, in bytes.
 const DOCUMENT_PART_BYTES: usize = 1 << 20;
 
-/// The change that applies a reviewed plan.
+/// The stack change to commit for a Terraform plan that the user has reviewed.
 pub(super) struct ConfigurationChange {
     /// The stack that was planned, or `None` for a new stack.
     pub(super) base: Option<(StackId, Revision)>,
@@ -120,10 +120,12 @@ impl Submitter {
         }
     }
 
-    /// Deletes the stack. The delete command cannot carry other changes, so some plans first commit
-    /// a revision that removes all resources. That is necessary if the plan forgets objects (stops
-    /// managing them), lifts a protection, has new provider credentials or moves the stack to
-    /// another host.
+    /// Deletes the stack.
+    ///
+    /// Some plans do more than delete: they stop managing objects, lift a protection, supply new
+    /// provider credentials or move the stack to another host. The delete command cannot express
+    /// that. Such a plan first commits a revision that makes those changes and removes all
+    /// resources.
     async fn destroy(
         &self,
         context: &ChangeContext,

@@ -51,7 +51,9 @@ impl Submitter {
             .map_err(SubmitError::Policy)
     }
 
-    /// Verifies a reviewed plan on this member, and returns the input of [`Self::commit_delegated`].
+    /// Plans a Terraform configuration on behalf of the leader, and checks the result against the
+    /// reviewed plan. Returns the encoded change, which the leader passes to
+    /// [`Self::commit_delegated`].
     ///
     /// # Errors
     ///

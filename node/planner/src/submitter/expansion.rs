@@ -52,8 +52,8 @@ impl Submitter {
         if current.deleting {
             return Ok(true);
         }
-        // Postpone the expansion. The revision that it creates would resume a paused stack, or take
-        // the place of a rollback that is due.
+        // Recompile later. A new revision now would resume a paused stack, or supersede a pending
+        // rollback.
         if current.has_pending_changes
             || current.paused
             || current.stop == Some(StopReason::RollbackDue)
@@ -142,8 +142,9 @@ fn next_expansion(
             known.push((name, found));
         }
     }
-    // Ignore newly known values if the stack has stopped after a failure. A new revision would
-    // restart the stack, which only an explicit request, such as a signal, may do.
+    // Recompiling creates a revision, which would restart a stack that has stopped after a failure.
+    // Only an explicit request, such as a signal, may do that. Ignore the new values while the
+    // stack is stopped.
     if !known.is_empty() && current.stop.is_none() {
         let prepared = compile_with_known(compiler, replica, current, with_known, &known, header)?;
         let cause = "a value that says which resources there are".to_owned();
@@ -192,9 +193,11 @@ fn next_expansion(
     }
 }
 
-/// Decides whether recompiling the stack with the newly `known` values may destroy stateful
-/// objects. The new revision inherits the consent of a user's submission only if a submission, and
-/// not drift, caused every one of these values.
+/// Decides whether an automatic recompilation may destroy stateful objects.
+///
+/// The recompilation is triggered by the newly `known` values, such as a group's size. If all of
+/// them result from a user's submission, that submission's consent carries over. If drift caused
+/// any of them, it does not.
 fn expansion_consent(
     replica: &Replica,
     current: &CurrentStack,
@@ -214,8 +217,9 @@ fn expansion_consent(
     }
 }
 
-/// Returns the property values that the internal resolver resource `name` has evaluated, with
-/// secret values marked as sensitive. Returns `None` if the values are not available yet.
+/// Returns the values computed by the resolver `name`, an internal resource that evaluates
+/// properties such as a group's `count`. Secrets are marked as sensitive. Returns `None` if the
+/// values are not available yet.
 fn resolved_properties(
     evaluator: &dyn Evaluator,
     lookup: &StackValues<'_>,
@@ -231,9 +235,9 @@ fn resolved_properties(
     let definition = lookup.replica.definition(digest)?;
     let sensitive = match evaluator.evaluate_partial(&definition.body, lookup) {
         Ok(evaluated) if evaluated.unknown.is_empty() => evaluated.sensitive,
-        // The properties cannot be evaluated, because an input has just changed. Without knowing
-        // which properties are secret, treat all as secret if the attribute is marked sensitive.
-        // The empty JSON pointer selects the whole value.
+        // An input has just changed, so the properties cannot be evaluated to find out which are
+        // secret. If the value is marked sensitive, treat all of it as secret. The empty JSON
+        // pointer selects the whole value.
         _ => Vec::from_iter(found.sensitive.then(String::new)),
     };
     Ok(Some(mark_sensitive_properties(found.value, &sensitive)))
@@ -269,9 +273,11 @@ fn first_problem(error: &SubmitError) -> String {
     first.map_or_else(|| error.to_string(), |problem| problem.message.clone())
 }
 
-/// Recompiles the stack now that `known` is available: values that determine the contents of groups
-/// or nested templates. If the result is invalid, returns a change that records the error on the
-/// resources that depend on these values.
+/// Recompiles the stack with the newly `known` values, such as a group's `count` that came from
+/// another resource.
+///
+/// If the result is invalid, returns a change that records the error on the resources that depend
+/// on these values.
 fn compile_with_known(
     compiler: &Compiler,
     replica: &Replica,

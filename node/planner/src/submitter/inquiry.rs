@@ -1,12 +1,12 @@
-//! Reports the outcome of a submission whose leader died before responding.
+//! Lets a client find out what happened to a submission after the leader died without responding.
 //!
-//! The submission may have crashed that leader, so the client must not resend it unless it is known
-//! to compile. Instead, the client sends an inquiry: a submission with the same request id, an
-//! empty template and an impossible base revision.
+//! The client must not simply resend the submission, because compiling it may have crashed the
+//! leader. Instead, the client sends an *inquiry*: a submission with the same request id, an empty
+//! template and an impossible base revision.
 //!
-//! If the original request was committed, a leader of any release replays the stored response.
-//! Otherwise it rejects the inquiry. The rejection is `stage_incomplete` if parts of the change are
-//! in the log, which shows that the old leader had finished compiling.
+//! If the original was committed, a leader of any release returns the stored response. Otherwise,
+//! the inquiry is rejected. The rejection `stage_incomplete` means that parts of the change reached
+//! the log. Compilation had therefore finished, and resending is safe.
 
 use anneal_statemachine::{
     id::{RequestId, Revision},
@@ -19,8 +19,9 @@ use crate::submit::error::SubmitError;
 /// An impossible base revision. A submission with this base changes nothing, and only inquires
 /// about the outcome of an earlier request with the same id.
 pub(super) const INQUIRY_BASE: Revision = Revision(u64::MAX);
-/// The number of trailing bytes of a staged change's id that are overwritten with a hash of the
-/// request id. In a UUIDv7 these bytes are random, so the timestamp is unaffected.
+/// A change that spans several log entries has its own UUIDv7. This many trailing bytes of that id
+/// are replaced with a hash of the request id. Those bytes are random, so the id's timestamp is
+/// preserved.
 const TAG_BYTES: usize = 4;
 
 /// Returns a new id for a staged change, which is written as several log entries. The id ends with

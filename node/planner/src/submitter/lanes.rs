@@ -20,8 +20,8 @@ pub(super) enum Lane {
     Cluster,
     /// Requests for the stacks of one namespace.
     Namespace(String),
-    /// The queue for proposing changes in the named namespace, if the namespace has size limits.
-    /// Only one proposal runs at a time.
+    /// Runs the named namespace's proposals one at a time, so that concurrent changes cannot
+    /// together exceed its size limits. Used only if the namespace has such limits.
     Proposals(String),
 }
 
@@ -48,7 +48,8 @@ impl Lanes {
         }
     }
 
-    /// Waits until a job may run in `lane`.
+    /// Waits for a free slot in the job queue `lane`. The slot is held until the returned `Turn` is
+    /// dropped.
     pub(super) async fn turn(&self, lane: Lane) -> Result<Turn, AcquireError> {
         let is_exempt = !matches!(lane, Lane::Namespace(_));
         let own = self.semaphore(lane).acquire_owned().await?;

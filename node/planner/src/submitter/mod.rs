@@ -55,8 +55,8 @@ const MAX_ATTEMPTS: u32 = 10;
 /// retry.
 const PENDING_CHANGE_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Estimated bytes of memory per resource on each member. Followers cannot reject a committed entry
-/// that is too large, so the leader first checks against its own, similar memory.
+/// Estimated memory per resource on each member, in bytes. Followers cannot reject a committed
+/// change, so the leader first checks that it fits in its own memory, assuming theirs is similar.
 const STATE_BYTES_PER_RESOURCE: usize = 1024;
 
 /// A leader acknowledged by a quorum within this period is very likely still the leader.
@@ -111,7 +111,7 @@ pub struct Submitter {
     monitor: Option<Arc<dyn DriftMonitor>>,
     configurations: Option<Arc<dyn ConfigurationPlanner>>,
     module_cache: Arc<ModuleCache>,
-    /// If set, the error for any Terraform change that deletes or stops managing an object.
+    /// If set, Terraform changes that delete or stop managing an object fail with this message.
     pub destruction_refusal: Option<String>,
 }
 
@@ -174,9 +174,9 @@ impl Submitter {
     /// Returns a [`SubmitError`] if the submission is invalid, is rejected or cannot be committed.
     pub async fn submit(&self, received: ReceivedSubmission) -> Result<SubmitOutcome, SubmitError> {
         let context = ChangeContext::of(&received)?;
-        // Preparing from stale state is safe if the change is proposed, because the state machine
-        // validates it again. A rejection here gets no such second check, so it must be based on a
-        // linearizable read.
+        // Skip the linearizable read where possible. A change prepared from stale state is safe to
+        // propose, because the state machine validates it again. An error gets no second check, so
+        // errors may be returned only after a linearizable read.
         let mut is_linearized = false;
         let is_inquiry = context.base == Some(INQUIRY_BASE);
         if is_inquiry
@@ -246,7 +246,7 @@ impl Submitter {
                 let to = rollback_target(&self.replica, current, header.to_revision.map(Revision))?;
                 let (base, failed) = (current.revision, None);
                 match to == base && effects.is_some() && !current.deleting {
-                    // A no-op rollback would drop the plan's consent, so propose an update.
+                    // Use an update: a no-op rollback would drop the plan's approvals.
                     true => ChangeKind::Update(base),
                     false => ChangeKind::Rollback { base, to, failed },
                 }
@@ -522,7 +522,7 @@ impl Submitter {
 
     /// Returns the stored response if `request` was already committed.
     fn replayed_result(&self, request: RequestId) -> Option<Result<SubmitOutcome, SubmitError>> {
-        // `Replica::applied` can lag behind the state, and a read at that index may miss the change.
+        // Not `Replica::applied`: that index can lag, so a read at it could miss the change.
         self.replica.read_at(|state, index| {
             let outcome = state.request_outcome(request)?.clone();
             Some(to_submit_outcome(Committed { index, outcome }))

@@ -22,8 +22,8 @@ impl Submitter {
         let header = &received.header;
         let is_planned = received.is_planned();
         if is_planned || is_revert(header) {
-            // An earlier large change may still be partly applied. The preview waits for such a
-            // change too, and both must see the same state to compute the same plan id.
+            // Wait until any earlier large change is fully applied. The preview did the same, and
+            // the plan ids match only if both were computed from the same state.
             self.wait_for_pending_change(&namespace, &name).await?;
         }
         let (submission, monitor) = (Arc::clone(&received), self.monitor.clone());

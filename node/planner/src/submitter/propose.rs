@@ -120,8 +120,8 @@ impl Submitter {
         Ok(count)
     }
 
-    /// Waits for a part to commit. Proposes the part again if it was lost or arrived before its
-    /// predecessor. Staging a part twice is harmless.
+    /// Waits until one part of a large change is committed to the log. If the part was lost or
+    /// arrived out of order, proposes it again. Committing a part twice is harmless.
     async fn wait_for_part(
         &self,
         InFlightPart { part, pending }: InFlightPart,
@@ -152,8 +152,8 @@ async fn split_difference(difference: Difference) -> Result<SplitDifference, Sub
     Ok(divided?)
 }
 
-/// Clears `outcome_unknown` on an error from staging. A staged part does not affect the stack even
-/// if it was committed, so the change is known to have failed.
+/// Marks an error from writing one part of a large change as a definite failure. Whether that part
+/// was committed does not matter, because parts have no effect until the final entry commits them.
 fn with_known_outcome(error: SubmitError) -> SubmitError {
     match error {
         SubmitError::Unavailable(unavailable) => SubmitError::Unavailable(Unavailable {

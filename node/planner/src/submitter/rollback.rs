@@ -119,17 +119,16 @@ impl Submitter {
                 ..
             }
         );
-        // A rollback after a failure counts as automatic if it undoes no user submission, that is,
-        // if the cluster itself created every revision after `to`.
+        // Mark the rollback as automatic only if it follows a failure and undoes no user's
+        // submission. That is the case if the cluster itself created every revision after `to`.
         let is_automatic =
             has_failed && rollback_target(&self.replica, &current, Some(to))? == current.revision;
         let job = move |compiler: &Compiler, replica: &Replica| {
             let mut difference = compiler.revert_to(replica, &current, to, has_failed)?;
             difference.action = action;
             difference.automatic = is_automatic;
-            // Check the resources that a manual rollback removes. A rollback to revision 0 is
-            // skipped here, because the state machine subjects it to the same checks as deleting
-            // the stack.
+            // A manual rollback must not remove protected data. A rollback to revision 0 needs no
+            // check here, because the state machine checks it like a deletion of the stack.
             if !has_failed && to != Revision(0) {
                 check_removals(replica, &current, &difference)?;
             }

@@ -13,8 +13,9 @@ use crate::submit::{
 };
 
 impl Submitter {
-    /// Runs a blocking job that no user requested, such as compiling an automatic rollback. The job
-    /// waits in the cluster's own queue and does not share its budget with other jobs.
+    /// Runs a blocking job that the cluster started by itself, such as compiling an automatic
+    /// rollback. Such jobs are queued separately from user requests. Each job gets its own memory
+    /// reservation and evaluation budget.
     pub(crate) async fn run_job<T: Send + 'static>(
         &self,
         namespace: &str,
@@ -74,9 +75,8 @@ impl Submitter {
             let _turn = turn;
             let result = within_budget(&budget, || sandbox.sync_scope(|| job(&compiler, &replica)));
             compiler.check_requested_plugins()?;
-            // If the job ran out of memory, both `claim` and `result` have an error. Return that of
-            // `claim`, which tells the client whether to retry. The compiler's error only says
-            // where memory ran out.
+            // If the job ran out of memory, prefer the error from `claim`, which tells the client
+            // whether to retry. The error in `result` only says where compilation stopped.
             claim.check().and(result)
         });
         let task = task.await;

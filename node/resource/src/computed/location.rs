@@ -19,9 +19,11 @@ use super::ConfigError;
 use crate::secrets::contains_secret;
 use crate::values::reported_value;
 
-/// The provider settings that determined where an object was applied, such as an address. Covers
-/// only settings computed by expressions, keyed by JSON pointer. Each entry is `{"value": ...}`, or
-/// `{"digest": ...}` for a secret. This format is persisted.
+/// Records where an object lives: the provider settings, such as an endpoint address, with which it
+/// was last applied. Constant settings are not recorded, only those computed by expressions.
+///
+/// Keys are JSON pointers. Each value is `{"value": ...}`, or `{"digest": ...}` for a secret. This
+/// format is persisted.
 #[derive(Clone, Debug, Default)]
 pub struct AppliedLocation(BTreeMap<String, Json>);
 

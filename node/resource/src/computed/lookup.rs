@@ -19,12 +19,13 @@ pub(super) type SourceValues = BTreeMap<(String, Option<String>), KnownValue>;
 
 pub(super) struct SourceLookup<'a> {
     sources: &'a ConfigSources<'a>,
-    /// Determines which instance a resource name refers to. The first of these instances that
-    /// depends on the resource supplies its own dependency. Otherwise, the resource's current
-    /// instance is used.
+    /// Instances from whose point of view references are resolved.
+    ///
+    /// During a replacement, a resource has several instances. The first entry here that depends on
+    /// the resource decides which is meant. If no entry does, the current instance is used.
     dependents: &'a [InstanceId],
-    /// Set if the caller will read the data sources again itself. A data source whose planned
-    /// result is unknown then resolves to its stored result.
+    /// Whether the caller will fetch fresh results for the data sources. If so, a data source whose
+    /// new result is unknown resolves to its stored result for now.
     rereads: bool,
     values: RefCell<SourceValues>,
     /// The data sources whose stored results this lookup has read, as a map from resource name to
@@ -47,9 +48,9 @@ impl<'a> SourceLookup<'a> {
         }
     }
 
-    /// Adapts this lookup to expressions that compute secrets. If a data source's new result is not
-    /// known yet, the lookup returns the stored result. The caller must then read the data source
-    /// again.
+    /// Returns a lookup for evaluating secret settings, such as tokens. A data source whose new
+    /// result is unknown then resolves to its stored result. The caller must replace that result
+    /// with a fresh read.
     pub(super) fn for_secrets(self) -> Self {
         Self {
             rereads: true,

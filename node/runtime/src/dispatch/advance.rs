@@ -1,6 +1,7 @@
-//! Proposes the log entries that continue large changes, fire deadlines and expire old requests.
+//! Leader tasks that drive the state machine's background work: applying the rest of a large
+//! change, firing deadlines, and expiring old request ids.
 //!
-//! These tasks contain no policy. They only propose an entry when there is pending work.
+//! The tasks make no decisions. They only propose a log entry when such work is pending.
 
 use std::time::Duration;
 
@@ -78,8 +79,8 @@ pub(super) async fn expire_requests(
 
 /// Waits until the replica has applied more entries.
 ///
-/// The callers are often busy or asleep. A subscription to `Replica::changes` would keep the events
-/// of all unread entries in memory during that time.
+/// Watches only the applied index instead of subscribing to `Replica::changes`. A subscription
+/// would buffer all events while the caller is busy or asleep, which is often the case.
 async fn wait_for_change(applied: &mut watch::Receiver<u64>) {
     if applied.changed().await.is_err() {
         std::future::pending().await

@@ -33,9 +33,10 @@ const MAX_PENDING_BATCHES: usize = 2;
 /// resolve.
 const COMMIT_FAILURE_BACKOFF: Duration = Duration::from_millis(50);
 
-/// Polling interval while some work is due but cannot be assigned. The dispatcher knows only the
-/// earliest due time. While that time is in the past, it cannot tell when other work becomes due,
-/// so it must poll.
+/// Polling interval while due work cannot be assigned.
+///
+/// The dispatcher normally sleeps until the earliest due time. Blocked work keeps that time in the
+/// past, which hides when other work becomes due, so the dispatcher must poll.
 const BLOCKED_WORK_RETRY: Duration = Duration::from_secs(1);
 
 /// Delay before selecting again when a selection stopped early because it found only work that no

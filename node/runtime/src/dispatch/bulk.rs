@@ -9,11 +9,12 @@
 
 use std::time::{Duration, Instant};
 
-/// Number of inline actions that one stack must be assigned in a row before the dispatcher switches
-/// to bulk mode, which uses longer engine queues.
+/// Number of inline actions that must go to the same stack in a row before bulk mode starts. Bulk
+/// mode trades latency for throughput by queueing more actions on each engine.
 const MIN_CONSECUTIVE_ACTIONS: usize = 1_024;
-/// Bulk mode starts only if no other stack has been assigned work for this long, which keeps queues
-/// short in a busy cluster. A pause of this length in assignments also ends bulk mode.
+/// How long all other stacks must be idle before a stack may use bulk mode, with its long engine
+/// queues. This keeps queues short in a busy cluster. Bulk mode also ends if no work is assigned
+/// for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
 /// Detects that one stack has been receiving all assignments, so that its actions can be assigned

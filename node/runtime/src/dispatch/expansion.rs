@@ -22,7 +22,8 @@ use super::AutoReviser;
 /// pointless.
 const RETRY_DELAY: Duration = Duration::from_secs(5);
 
-/// Recompiles stacks with deferred values until the leadership ends.
+/// Recompiles each stack when a value that its template was waiting for, such as a group's size,
+/// becomes known. Runs until this member loses leadership.
 pub(super) async fn run(
     replica: Replica,
     leadership: Leadership,
@@ -45,11 +46,13 @@ pub(super) async fn run(
             if backoffs.contains_key(&stack) {
                 continue;
             }
-            // Read the unsettled resources before recompiling, so that any that settle in the
-            // meantime are noticed when the next entry is applied.
+            // Record which resources are still unsettled before recompiling, not afterwards. A
+            // resource that settles during the recompilation is then noticed after the next log
+            // entry.
             let waiting = replica.read(|machine| unsettled_in(machine, stack));
             match revisions.expand(&leadership, stack).await {
-                // Retry after the next entry is applied.
+                // The stack cannot be recompiled yet. Leave it in `due`, to retry after the next
+                // log entry is applied.
                 Ok(false) => {}
                 Ok(true) => {
                     due.remove(&stack);
@@ -104,9 +107,10 @@ fn suspending_stacks(replica: &Replica) -> BTreeSet<StackId> {
     })
 }
 
-/// Returns whether an event of this kind may change which resources the stack should contain, by
-/// making an attribute known or by letting a scaling signal take effect. Failures count, because
-/// scaling policies also act in a stack that is blocked by a failure.
+/// Returns whether an event of this kind may require recompiling the stack.
+///
+/// An event can provide a value that determines a group's size, or let a scaling signal take
+/// effect. Failures are included, because a scaling policy may act once a failure blocks the stack.
 fn may_trigger_expansion(kind: EventKind) -> bool {
     matches!(
         kind,
@@ -122,8 +126,8 @@ fn may_trigger_expansion(kind: EventKind) -> bool {
     )
 }
 
-/// Returns the unsettled resources whose values or signals determine which other resources the
-/// stack contains.
+/// Returns the resources that can trigger a recompilation of the stack and have not settled yet.
+/// These are scaling policies, and resources that compute values such as a group's size.
 fn unsettled_in(machine: &StateMachine, stack: StackId) -> Vec<ResourceId> {
     let users = machine.users_of_parameter(stack, &RESOLVED_PREFIX.into());
     users.filter(|id| !is_settled(machine, *id)).collect()
@@ -135,7 +139,8 @@ fn is_settled(machine: &StateMachine, id: ResourceId) -> bool {
     resource.is_none_or(|resource| resource.phase == Some(Phase::Settled))
 }
 
-/// Returns whether the stack's set of resources depends on a resource's value.
+/// Returns whether the stack may need to be recompiled when a value becomes known, for example
+/// because a group's `count` comes from another resource.
 fn has_deferred_values(machine: &StateMachine, stack: StackId) -> bool {
     machine
         .users_of_parameter(stack, &RESOLVED_PREFIX.into())

@@ -85,7 +85,8 @@ impl HistoryGrowth {
         true
     }
 
-    /// Marks all stacks as due. Used at startup and after missed notifications.
+    /// Schedules a history retention check for every stack. Used when the growth of the histories
+    /// is unknown: at startup, and after missed change notifications.
     fn mark_all_due(&mut self, stacks: Vec<StackId>, limits: &HistoryLimits) {
         self.revised.extend(&stacks);
         self.any_deleted = true;

@@ -16,7 +16,8 @@ use super::window::Window;
 pub enum LoadKind {
     /// A provider call that occupies one of the engine's call slots.
     Call,
-    /// An action on a type that has no external object.
+    /// An action on a type without an external object, such as `OS::Heat::Value`. Such actions take
+    /// microseconds and use no call slot.
     Inline,
 }
 
@@ -31,9 +32,9 @@ const UTILIZATION_SCALE: u64 = 1 << 20;
 /// limit exists because an idle call still needs a task, a lease and a database row.
 const MAX_WAITING_CALLS: u32 = 4_096;
 
-/// Cluster-wide limit on inline actions in flight in bulk mode, where a large stack runs alone with
-/// long engine queues. The limit is enough to fill log entries, and amounts to about 100 ms of
-/// work.
+/// Maximum number of inline actions in flight across all engines, while a single large stack has
+/// the cluster to itself (bulk mode). This is about 100 ms of work, and enough to fill each log
+/// entry.
 const BULK_ACTIONS: u32 = 1_536;
 
 /// Capacity and current load of one engine.
@@ -46,14 +47,15 @@ struct EngineLoad {
     /// Number of calls that are idle while they wait, as last reported by the engine. These do not
     /// occupy a slot.
     waiting: u32,
-    /// Number of provider calls assigned since the engine last reported its idle calls (`waiting`).
-    /// That report cannot include these calls, so they count as busy.
+    /// Number of provider calls assigned since the engine last reported how many of its calls are
+    /// idle. These newer calls are all assumed to be busy.
     calls_since_report: u32,
     /// Number of assigned inline actions.
     inline: u32,
     window: Window,
-    /// Number of inline actions that the engine may have in flight in bulk mode: its share of
-    /// [`BULK_ACTIONS`]. Zero outside bulk mode.
+    /// A larger limit on in-flight inline actions, used while a single large stack has the cluster
+    /// to itself (bulk mode). This is the engine's share of [`BULK_ACTIONS`], or zero outside bulk
+    /// mode.
     bulk_window: u32,
 }
 
@@ -231,8 +233,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
     /// congestion window.
     pub fn record_round_trip(&mut self, engine: E, round_trip: Duration, now: Instant) {
         self.change(engine, LoadKind::Inline, |load| {
-            // Ignore the sample if bulk mode has lengthened the engine's queue. Time spent in that
-            // queue would inflate the estimate of the base round-trip time.
+            // Record the sample only outside bulk mode's longer queues. Time spent waiting in such
+            // a queue would inflate the estimated round-trip time.
             if load.bulk_window <= load.window.size() {
                 load.window.record_rtt(round_trip, now);
             }

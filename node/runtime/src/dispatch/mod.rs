@@ -60,7 +60,8 @@ pub struct Dispatch {
     pub observation: observe::RefreshSettings,
     /// Retention limits for stack history.
     pub history: HistoryLimits,
-    /// If present, the dispatcher waits for this cell to be set before it assigns any action.
+    /// An optional gate that delays the start of dispatching. No action is assigned until the
+    /// `SetOnce` is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
     /// Publishes the engine hub while this member is the leader.
     pub hub: watch::Sender<Option<Arc<EngineHub>>>,

@@ -1,9 +1,8 @@
-//! Queue of stacks that missed their turn because no engine had capacity. These stacks go first in
-//! the next selection.
+//! Queue of stacks that were skipped because all engines were full. These stacks are served first
+//! when capacity is available again.
 //!
-//! Without this queue, the same stack would receive every slot that becomes free: a selection ends
-//! only after every stack has had a turn, and the next selection starts where the previous one
-//! ended.
+//! Round-robin alone would be unfair here. Each scheduling pass visits every stack, so the next
+//! pass starts at the same stack. That stack would get every slot that becomes free.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -13,8 +12,8 @@ use std::collections::{BTreeSet, VecDeque};
 pub(super) struct OverdueQueue<K> {
     queue: VecDeque<K>,
     queued: BTreeSet<K>,
-    /// Number of stacks that were queued when the current selection started and have not been
-    /// served yet.
+    /// How many more stacks `next` may return in this scheduling pass. Set to the queue's length
+    /// when the pass starts, so that a stack that is queued again waits for the next pass.
     remaining: usize,
 }
 

@@ -59,8 +59,8 @@ pub(super) async fn run(
                     let committed = submitted.committed().await;
                     if let Err(error) = &committed {
                         anneal_telemetry::debug!(%error, "failed to apply action results");
-                        // The engine resends as soon as it receives the response, so delay the
-                        // response.
+                        // The engine resends its results as soon as it learns of the failure. Delay
+                        // that response to avoid a tight retry loop.
                         tokio::time::sleep(RESEND_DELAY).await;
                     }
                     (acks, committed.is_ok())

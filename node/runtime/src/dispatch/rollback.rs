@@ -32,8 +32,8 @@ pub trait AutoReviser: Send + Sync {
     /// Returns an error message for logging if the rollback could not be computed or committed.
     async fn roll_back(&self, leadership: &Leadership, stack: StackId) -> Result<(), String>;
 
-    /// Recompiles the stack's current template with the deferred values that are now known. Returns
-    /// `false` if another change to the stack has to finish first.
+    /// Recompiles the stack's template with values that were unknown at submission, such as a
+    /// group's `count`. Returns `false` if another change to the stack must finish first.
     ///
     /// # Errors
     ///

@@ -15,8 +15,9 @@ pub const QUANTUM_ITEMS: i64 = 64;
 #[derive(Debug)]
 pub struct RoundRobin<K> {
     cursor: Option<K>,
-    /// Number of items that each stack took beyond its credit. A stack can overdraw because a chunk
-    /// of dependent actions is never split. Stacks without a deficit have no entry.
+    /// How many work items each stack was assigned beyond its quota. The excess is deducted from
+    /// its later turns. A stack can exceed its quota because a chain of dependent actions is
+    /// assigned as a whole. Stacks without an excess have no entry.
     deficits: BTreeMap<K, i64>,
 }
 
@@ -30,9 +31,10 @@ impl<K> Default for RoundRobin<K> {
 }
 
 impl<K: Ord + Copy> RoundRobin<K> {
-    /// Returns the next stack and the number of items that it may take. `next_ready` must return
-    /// the first stack with ready work after the given bound. If no stack is ready, all deficits
-    /// are cleared.
+    /// Returns the next stack to serve, and how many work items it may be assigned.
+    ///
+    /// `next_ready` must return the first stack with ready work after the given bound. If no stack
+    /// is ready, earlier overdrafts (`deficits`) are forgiven.
     pub fn next(&mut self, mut next_ready: impl FnMut(Bound<K>) -> Option<K>) -> Option<(K, i64)> {
         loop {
             let beyond = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);

@@ -28,7 +28,8 @@ struct TrackedAssignment {
     load_kind: LoadKind,
     /// Whether this assignment counts towards its engine's load.
     counts_as_load: bool,
-    /// When the assignment was selected. `None` if it was recovered from the state machine.
+    /// When this scheduler chose the assignment. `None` if the scheduler learned of the assignment
+    /// from the state machine instead.
     selected_at: Option<Instant>,
 }
 
@@ -40,15 +41,17 @@ impl TrackedAssignment {
     }
 }
 
-/// Identifies a chunk by engine, fencing token and chunk number.
+/// Identifies a chunk, a sequence of dependent actions that is assigned to one engine, as `(engine,
+/// fencing token, chunk number)`.
 type ChunkKey = (EngineRef, Token, u32);
 
 /// Scheduling state, kept for as long as this member remains the leader.
 pub struct Scheduler {
     selector: Selector,
     tracked: BTreeMap<InstanceId, TrackedAssignment>,
-    /// The unfinished provider calls of each chunk. They run sequentially, so a chunk counts as a
-    /// single call until its last call ends.
+    /// The unfinished provider calls of each chunk, a sequence of actions assigned to one engine.
+    /// The calls run one at a time, so the chunk occupies a single call slot until its last call
+    /// ends.
     chunk_calls: BTreeMap<ChunkKey, BTreeSet<InstanceId>>,
     cooldowns: Cooldowns,
 }
@@ -115,7 +118,8 @@ impl Scheduler {
                 None => self.selector.on_outcome(&picked, false),
             }
         }
-        // Stop tracking assignments that completed before the outcome of their proposal arrived.
+        // A fast action can finish before the scheduler learns that its assignment was accepted.
+        // Stop tracking such assignments now.
         for (instance, token) in accepted {
             if !is_assignment_active(machine, instance, token) {
                 self.untrack(instance);
@@ -127,8 +131,9 @@ impl Scheduler {
     fn track(&mut self, instance: InstanceId, mut tracked: TrackedAssignment) {
         if let Some(key) = tracked.chunk_key() {
             let remaining = self.chunk_calls.entry(key).or_default();
-            // The calls of a chunk run sequentially, so only the first counts as engine load. If
-            // the state machine rejected the first call, count this call instead.
+            // A chunk's calls run one at a time, so exactly one of them must count as engine load.
+            // Normally that is the first call. If the state machine rejected the first call, count
+            // this call instead.
             if remaining.is_empty() && !tracked.counts_as_load {
                 self.selector.add_load(tracked.engine, tracked.load_kind);
                 tracked.counts_as_load = true;
@@ -138,8 +143,8 @@ impl Scheduler {
         self.tracked.insert(instance, tracked);
     }
 
-    /// Stops tracking a finished assignment. If its chunk has unfinished calls, the load moves to
-    /// the next of them.
+    /// Stops tracking a finished assignment. If the assignment is part of a chunk with more calls
+    /// to run, the next call inherits its slot on the engine.
     fn untrack(&mut self, instance: InstanceId) {
         let Some(ended) = self.tracked.remove(&instance) else {
             return;

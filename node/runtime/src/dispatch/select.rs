@@ -48,8 +48,8 @@ const MAX_SKIPPED_PER_SELECTION: usize = 1_024;
 /// If a resource has more dependents than this, they are not added to its chunk. A chunk runs
 /// sequentially on one engine, so spreading that many dependents across engines is faster.
 const MAX_CHUNK_FAN_OUT: usize = MAX_CHUNK_STEPS;
-/// While a small stack is active, other stacks are each limited to `1 / CONTENDED_SHARE_DIVISOR` of
-/// the total inline capacity. This bounds the queue that the small stack waits behind.
+/// Keeps a small stack from waiting behind long queues. While such a stack is active, each other
+/// stack may use only `1 / CONTENDED_SHARE_DIVISOR` of the engines' capacity for inline actions.
 const CONTENDED_SHARE_DIVISOR: u64 = 4;
 /// Timeout for calls when neither the resource nor its type specifies a timeout. Matches Heat's
 /// default stack timeout of an hour.
@@ -64,8 +64,8 @@ pub struct SelectedWork {
     pub stack: StackId,
     pub type_name: Text,
     pub load_kind: LoadKind,
-    /// Whether this item counts towards its engine's load. The calls of a chunk run sequentially,
-    /// so only the first call counts.
+    /// Whether this assignment takes up capacity on its engine. In a chunk, a chain of actions
+    /// assigned together, only one call runs at a time. Only the first call therefore counts.
     pub counts_as_load: bool,
     pub selected_at: Instant,
 }
@@ -92,7 +92,7 @@ pub struct Selector {
 /// The inputs of one selection.
 pub(super) struct SelectionContext<'a> {
     pub machine: &'a StateMachine,
-    /// Current state time, in milliseconds.
+    /// Current time on the state machine's clock, in milliseconds.
     pub now_ms: u64,
     /// Current time on this member's monotonic clock.
     pub now: Instant,
@@ -124,14 +124,15 @@ impl Selector {
     pub fn declare(&mut self, schema: &TypeSchema) {
         self.rates.declare(&schema.name, schema.limits);
         let (name, mut profile) = type_profile(schema);
-        // Assign the updates of a type implemented by an external worker individually, not as a
-        // chunk. If an engine dies, every update in its chunk is probed. A worker's probe may
-        // report no differences for an update that never started, which would skip that update.
+        // Never assign a worker type's updates as a chain. If an engine dies, all updates in its
+        // chain are probed, including those that never started. A worker's probe may wrongly report
+        // such an object as up to date, and the update would be lost.
         profile.forms_chains = false;
         self.profiles.insert(name, profile);
     }
 
-    /// Returns the kind of load that actions of this type cause.
+    /// Returns whether actions of this type count as provider calls or as inline actions. Engines
+    /// have a separate capacity for each. Unknown types count as provider calls.
     pub fn load_kind(&self, type_name: &str) -> LoadKind {
         self.profiles
             .get(type_name)
@@ -248,8 +249,9 @@ impl Selector {
         }
     }
 
-    /// Returns the types that have pending work and an engine with free capacity. Stacks whose work
-    /// is all of other types are never visited, so they add no cost.
+    /// Returns the resource types that have pending work and can run on an engine with free
+    /// capacity. The selector visits only stacks with work of these types, so blocked stacks cost
+    /// nothing.
     fn assignable_types<'a>(&mut self, ctx: &SelectionContext<'a>) -> Vec<&'a Text> {
         let waiting = ctx.machine.waiting_types();
         waiting
@@ -266,9 +268,11 @@ impl Selector {
         self.rates.allowance(type_name) > 0 && self.loads.least_loaded(load_kind, offers).is_some()
     }
 
-    /// Returns the next stack to serve, and the number of items that it may take. Stacks that
-    /// missed their last turn go first, but only for half of a selection, so that stacks whose work
-    /// never fits cannot starve the rest.
+    /// Returns the next stack to serve, and how many work items it may be assigned.
+    ///
+    /// If `overdue_first` is set, stacks that were skipped for lack of capacity go first. The
+    /// caller clears the flag after skipping half of `MAX_SKIPPED_PER_SELECTION` items, so that a
+    /// stack whose work never fits cannot starve the others.
     fn next_turn(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -361,9 +365,9 @@ impl Selector {
             last_seen = Some(work);
             let taken = self.select_work(ctx, work, &policy, batch);
             if taken == 0 {
-                // An item usually fails to be assigned because this turn has just filled the last
-                // engine. Check for that on the first failure, and if no engine has capacity for
-                // the stack, end the turn instead of trying every remaining item.
+                // The item could not be assigned, usually because all engines have just become
+                // full. Check for that on the first failure. If so, move on to the next stack
+                // instead of trying every remaining item.
                 if skipped == 0 && !self.has_capacity_for_stack(ctx, stack, batch) {
                     break true;
                 }
@@ -415,9 +419,11 @@ impl Selector {
         limit.saturating_sub(view.running + pending)
     }
 
-    /// Returns whether the stack may use only part of the engines' capacity for inline actions, so
-    /// that small stacks do not queue behind it. The limit does not apply to provider calls, which
-    /// wait for an external system and do not delay other work.
+    /// Returns whether to throttle `stack` so that a small stack does not queue behind it.
+    ///
+    /// Applies only while another, small stack is active, and all of this stack's ready actions are
+    /// inline. Provider calls need no throttling, because they wait for an external system without
+    /// delaying other work.
     fn is_share_limited(&self, ctx: &SelectionContext<'_>, stack: StackId) -> bool {
         let is_inline = |type_name: &Text| self.load_kind(type_name) == LoadKind::Inline;
         self.small_stacks.is_other_active(&stack, ctx.now)
@@ -546,10 +552,12 @@ struct Batch {
     limit: usize,
     chunks: u32,
     skipped: usize,
-    /// Maximum number of inline actions that each large stack may have in flight while a small
-    /// stack is active. Keeps the small stack from waiting behind long queues.
+    /// Per-stack limit on in-flight inline actions (actions on types without an external object).
+    /// Applies to large stacks while a small stack is active, so that the small stack does not wait
+    /// behind long queues.
     share: u64,
-    /// The kinds of load for which no engine had capacity during the current stack's turn.
+    /// The kinds of work (provider calls or inline actions) that the current stack could not be
+    /// assigned because all engines were full.
     starved: BTreeSet<LoadKind>,
     /// The namespaces that have reached their limit on concurrent actions.
     full_namespaces: BTreeSet<Text>,

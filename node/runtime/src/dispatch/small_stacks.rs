@@ -10,8 +10,9 @@ use std::time::{Duration, Instant};
 /// during this period, which must span the several log round trips needed to create a small stack.
 const ACTIVE_PERIOD: Duration = Duration::from_millis(200);
 
-/// The two most recently served small stacks, keyed by `K`. Two entries are enough to tell whether
-/// any stack other than a given one is active.
+/// Remembers the last two small stacks that were assigned work, and when. `K` is the stack id.
+///
+/// Callers only ask whether a stack other than their own is active, so two entries suffice.
 #[derive(Debug)]
 pub(super) struct SmallStacks<K> {
     last: Option<(K, Instant)>,

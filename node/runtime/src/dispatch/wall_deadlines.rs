@@ -53,8 +53,8 @@ pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), 
     }
 }
 
-/// Returns the `Anneal::Wait` instances whose timeout on the state machine's clock would fire after
-/// their wall-clock deadline, ordered by that deadline.
+/// Returns the `Anneal::Wait` instances that would end late, because the state machine's clock has
+/// fallen behind the wall clock. Sorted by wall-clock deadline.
 fn delayed_waits(replica: &Replica, now: Stamp) -> Vec<(u64, InstanceId)> {
     let scheduled: Vec<_> = replica.read(|machine| {
         let waiting = machine.waiting_instances();
@@ -75,7 +75,8 @@ fn delayed_waits(replica: &Replica, now: Stamp) -> Vec<(u64, InstanceId)> {
     delayed
 }
 
-/// Returns the state time at which an unfinished `Anneal::Wait` times out.
+/// Returns when an unfinished `Anneal::Wait` times out, on the state machine's clock. Returns
+/// `None` for any other instance.
 fn scheduled_end_ms(machine: &StateMachine, id: InstanceId) -> Option<u64> {
     let row = machine.instance(id)?.row;
     let is_wait = machine.definition(row.definition)?.0.as_ref() == flow_wait::TYPE;

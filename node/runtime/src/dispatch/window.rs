@@ -10,7 +10,9 @@
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-/// Minimum window size, enough for one chunk. Also used while the base RTT is being measured.
+/// Minimum number of inline actions allowed in flight on an engine. Large enough for the longest
+/// sequence of actions that is assigned as a unit. The window also drops to this size to measure
+/// the round-trip time without queueing.
 const MIN_SIZE: u32 = 64;
 /// Maximum window size, enough for the longest expected RTT of a few hundred milliseconds.
 const MAX_SIZE: u32 = 1_024;
@@ -18,7 +20,7 @@ const MAX_SIZE: u32 = 1_024;
 /// other stacks.
 const TARGET_QUEUE_DELAY: RangeInclusive<Duration> =
     Duration::from_millis(3)..=Duration::from_millis(9);
-/// Additive increase of the window per round.
+/// Number of actions by which the congestion window grows per round trip.
 const INCREASE_STEP: u32 = 32;
 /// When the queueing delay is too high, the window shrinks by `size / DECREASE_DIVISOR` per round
 /// trip.
@@ -26,8 +28,9 @@ const DECREASE_DIVISOR: u32 = 8;
 /// Interval between measurements of the base round-trip time: the latency of an inline action
 /// without queueing delay.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(10);
-/// Number of round trips for which the window stays minimal while the base round-trip time is
-/// measured. Earlier actions may still be queued in all but the last round trip.
+/// Number of round trips spent measuring the latency without queueing, with the window at its
+/// minimum size. The first round trips let the existing queue drain, and only the last is sure to
+/// be accurate.
 const MEASURING_ROUNDS: u32 = 3;
 
 /// An adaptive limit on the number of inline actions in flight on one engine, similar to a TCP
@@ -55,11 +58,13 @@ enum BaseRtt {
     },
 }
 
-/// The latency samples collected during one round trip through the log.
+/// One measurement period of the congestion window, which lasts about as long as an action takes
+/// from assignment to completion.
 #[derive(Clone, Copy, Debug)]
 struct Round {
     started_at: Instant,
-    /// Minimum RTT in this round. The minimum ignores transient queues.
+    /// The shortest round-trip time sampled in this round. Using the minimum filters out brief
+    /// spikes in queueing delay.
     min_rtt: Duration,
 }
 

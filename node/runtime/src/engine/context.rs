@@ -41,9 +41,10 @@ pub struct Context {
     pub leases: LeaseSettings,
     /// Retention limits that the dispatcher enforces.
     pub history: HistoryLimits,
-    /// If present, the dispatcher assigns no work until this cell is set.
+    /// An optional gate that delays the start of dispatching. No work is assigned until the
+    /// `SetOnce` is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
-    /// Finds the dependents that a replacement affects.
+    /// Callback that finds the dependents that must be replaced when an object is replaced.
     pub replaced_along: ReplacedAlong,
     /// Updates a stack's files on this host before each action that must run on this host.
     pub prepare_host: PrepareHost,

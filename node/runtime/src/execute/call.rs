@@ -312,7 +312,7 @@ mod tests {
             (failure.class, failure.verdict),
             (FailureClass::Aborted, FailureEffect::Unknown)
         );
-        // Surrendering the lease aborts the call immediately.
+        // When the engine gives up its lease, the running call must be aborted immediately.
         renew.send_replace(in_ms(60_000));
         let surrendered = async {
             tokio::task::yield_now().await;

@@ -15,9 +15,10 @@ use super::request::ProviderEnv;
 
 /// Maximum interval between cleanups. A few stale records on disk are harmless.
 const MAX_INTERVAL: Duration = Duration::from_secs(10 * 60);
-/// Initial interval between cleanups of call records. Short, because the first cleanup after
-/// startup must keep the records of calls that are still running or whose results are not applied
-/// yet.
+/// Initial interval between cleanups of the on-disk records of provider calls.
+///
+/// The cleanup at startup cannot remove the records of calls that are still running or whose
+/// results are not applied yet. A short interval removes those records soon afterwards.
 const INITIAL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// Periodically removes obsolete call records. Runs until the executor stops.

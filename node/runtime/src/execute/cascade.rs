@@ -18,7 +18,8 @@ use super::outcome;
 pub type ReplacedAlong =
     fn(&dyn Evaluator, &Registry, &Replica, StackId, &Text) -> Result<ReplacementCascade, String>;
 
-/// Adds the affected dependents to a `NeedsReplace` result. Other results are returned unchanged.
+/// If `result` is `NeedsReplace`, adds the dependents that must be replaced along with the object.
+/// Other results are returned unchanged.
 pub(super) async fn add_dependents(
     shared: &Executor,
     ctx: &CallContext,
@@ -65,13 +66,14 @@ pub(super) async fn add_dependents(
                  replacement_policy for both resources"
             ));
         }
-        // A dependent must be replaced create-before-delete, so this object must be too. Terraform
-        // propagates `create_before_destroy` to dependencies in the same way.
+        // A dependent's replacement must be created before its old object is deleted. Clear
+        // `may_share_name`, so that this object is replaced in the same order. Terraform propagates
+        // `create_before_destroy` in the same way.
         Some(_) => *may_share_name = false,
         None => {}
     }
-    // Report the affected dependents even for a create-before-delete replacement, because some of
-    // them may be protected against replacement.
+    // Always report the dependents that will be replaced, even if none must be deleted first. Some
+    // of them may be protected against replacement.
     *along = found.instances;
     result
 }

@@ -93,7 +93,8 @@ impl Executor {
                 // A delete that waits for signals from servers must check whether the servers still
                 // exist. That blocks, so it cannot run inline.
                 PreparedStep::Call(request) if request.snapshot.continues_delete() => break,
-                // Configuring the provider may read a data source, which also blocks.
+                // Evaluating this provider's configuration may block on a data source, so the
+                // action cannot run on the current thread.
                 PreparedStep::Call(request) if request.has_computed_config() => break,
                 PreparedStep::Call(request) => {
                     let ctx = self.context(&request, CancellationToken::new(), None);
@@ -266,13 +267,14 @@ impl Executor {
         let name = request.snapshot.assignment.name.clone();
         let mut result = request.into_result(response);
         match &mut result {
-            // The instance is waiting for signals, so dependent steps must not start.
+            // The resource is not ready until its signals arrive. Leave the instance out of
+            // `chunk.done`, so that later actions that depend on it do not start.
             ActionResult::Done(ReportedObject {
                 signal_wait: Some(_),
                 ..
             }) => {}
-            // The object is unhealthy or missing. Do not mark the step as done, so that its
-            // dependents in the chunk do not start.
+            // The object is unhealthy or missing. Leave the instance out of `chunk.done`, so that
+            // later actions that depend on the object do not start.
             ActionResult::Done(ReportedObject {
                 unhealthy: true, ..
             })
@@ -398,15 +400,15 @@ impl Executor {
         call_progress: Option<Arc<CallProgress>>,
     ) -> anneal_provider::CallContext {
         let assignment = &request.snapshot.assignment;
-        // Limit the deadline to the action's full timeout from now. After a test skips time,
-        // `to_boot_time` uses an outdated clock offset until the next heartbeat, and would return a
-        // deadline too far in the future.
+        // Cap the deadline at the current time plus the action's timeout. This matters when a test
+        // advances the clock: until the next heartbeat, `to_boot_time` uses the old offset and
+        // returns a time that is too late.
         let timeout_ms = assignment.not_after_ms.saturating_sub(assignment.since_ms);
         let latest = BootTime::now().plus_ms(timeout_ms);
         let not_after = self.engine.to_boot_time(assignment.not_after_ms);
         let not_after = not_after.map(|time| time.min(latest));
-        // Converting the deadline to local time needs the clock reading from a lease renewal. If
-        // the engine has none, use a deadline in the past, which prevents the call.
+        // The deadline cannot be converted to local time before the engine's first lease renewal.
+        // In that case, use a deadline in the past, so that the call does not start.
         let not_after = not_after.unwrap_or(BootTime { boot_ms: 0 });
         let progress = call_progress.map(|call_progress| call_progress as Arc<dyn Progress>);
         request.context(&self.env, not_after, cancel, progress)

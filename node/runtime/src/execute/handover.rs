@@ -63,8 +63,9 @@ pub(super) async fn call(
     response
 }
 
-/// Returns whether `response` proves that the instance has no object. If so, the instance holds no
-/// ports or other attachments of the object that it replaces.
+/// Returns whether `response` proves that the instance has no object, for example because its
+/// create had no effect. Such an instance cannot be holding ports or other attachments from the
+/// object that it was to replace.
 fn leaves_no_object(operation: ProviderOperation<'_>, response: &ProviderResponse) -> bool {
     match (operation, response) {
         (
@@ -109,9 +110,11 @@ impl Handover<'_> {
         }
     }
 
-    /// Detaches the resources that a new object took from the object that it replaces, so that the
-    /// old object can reattach them. Called when a rollback interrupts the create, as in Heat.
-    /// Failures are ignored, because deleting the new object also detaches them.
+    /// Detaches the ports and other attachments that a replacement took from the old object, so
+    /// that the old object can have them back.
+    ///
+    /// As in Heat, this happens when a rollback interrupts the replacement's create. Failures are
+    /// ignored, because deleting the replacement detaches them too.
     async fn release_to_predecessor(&self, own: Prior<'_>) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
@@ -123,8 +126,9 @@ impl Handover<'_> {
         }
     }
 
-    /// Gives the replaced object its attachments back, so that a rollback can return to that
-    /// object. A failure is only reported, because drift repair restores the attachments later.
+    /// Reattaches ports and other attachments to the old object, so that a rollback can return to
+    /// that object. A failure causes only a warning, because drift repair restores the attachments
+    /// later.
     async fn restore(&self) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
@@ -212,9 +216,11 @@ impl Handover<'_> {
     }
 }
 
-/// Returns the instances that `instance` replaces: older instances of the same resource and type,
-/// with an existing object and no running action. A rollback would restore the last entry. Returns
-/// `None` if `instance` has itself been replaced.
+/// Returns the older instances that `instance` is replacing, or `None` if `instance` has itself
+/// been replaced.
+///
+/// Includes only instances of the same resource and type that have an object and no running action.
+/// A rollback would restore the last instance in the list.
 fn predecessors(
     state: &StateMachine,
     instance: InstanceId,

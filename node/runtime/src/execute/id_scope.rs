@@ -1,5 +1,7 @@
-//! Computes the scope within which a reported physical id is unique, and prevents the deletion of
-//! an object that another instance still refers to.
+//! Determines whether equal physical ids name the same object.
+//!
+//! An id is unique only within its *scope*, which this module computes from the provider's
+//! information. The module also prevents deleting an object that another instance still uses.
 
 use std::sync::Arc;
 
@@ -16,8 +18,8 @@ use super::call::{ProviderOperation, ProviderResponse};
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
-/// Domain separator for the digests in a scope. Scopes are stored, so this string must never
-/// change.
+/// Domain separator for hashing the scope in which a physical id is unique. The hashes are
+/// persisted, so this string must never change.
 const DIGEST_DOMAIN: &str = "anneal 2026-12 scope of a physical id";
 
 /// Determines the scope of the physical id that a provider call reports. A scope is the context
@@ -29,13 +31,13 @@ pub(super) struct Scopes {
     type_name: Text,
     instance: InstanceId,
     owner: ScopeOwner,
-    /// The context within which this instance's physical id is unique. Holds the unscoped default
-    /// if that context is unknown. Reporting the default does not overwrite a stored scope.
+    /// The scope in which this instance's physical id is unique. If the scope is unknown, holds the
+    /// default value, which leaves any stored scope unchanged when reported.
     own: ReportedScope,
 }
 
-/// Identifies an instance to its provider, which may need the stack or resource name to determine
-/// where the instance's physical id is unique.
+/// The stack, resource and instance to which an object belongs. Passed to the provider, because a
+/// physical id may be unique only within a stack or resource.
 #[derive(Clone)]
 struct ScopeOwner {
     stack: Text,
@@ -44,11 +46,11 @@ struct ScopeOwner {
 }
 
 impl Scopes {
-    /// Determines, before the provider call, the scope within which the object's physical id will
-    /// be unique.
+    /// Computes the scope in which the object's physical id will be unique, from the request's
+    /// properties.
     ///
-    /// This is only possible for a create or an import. An update's new properties may require a
-    /// replacement, and would then not describe the existing object.
+    /// The scope is known in advance only for a create or an import. An update may turn into a
+    /// replacement, so its properties may not describe the existing object.
     pub(super) fn before_call(replica: &Replica, request: &ProviderRequest) -> Self {
         let assignment = &request.snapshot.assignment;
         let mut scopes = Self {
@@ -75,8 +77,8 @@ impl Scopes {
         scopes
     }
 
-    /// Updates the scope from the object in the provider's response, if the response contains an
-    /// object.
+    /// Recomputes the scope in which the physical id is unique, using the object that the provider
+    /// returned. Does nothing if the response contains no object.
     pub(super) fn after_call(&mut self, prepared: &ProviderRequest, response: &ProviderResponse) {
         let Some(object) =
             reported_object(response).filter(|_| !prepared.snapshot.traits.derived_id)
@@ -103,13 +105,16 @@ impl Scopes {
         self.own = self.compute(&self.owner, instance);
     }
 
-    /// Returns whether each physical id in this scope may belong to only one instance.
+    /// Returns whether only one instance may own an object with a given physical id. False if the
+    /// id's scope is unknown, or if the object may be shared.
     pub(super) fn is_exclusive(&self) -> bool {
         self.own.scope.is_scoped() && !self.own.shared
     }
 
-    /// Returns the scope within which the physical id in `result` is unique. If another instance
-    /// has the same id but no stored scope, includes that instance's scope too.
+    /// Returns the scope to report with `result`, within which its physical id is unique.
+    ///
+    /// Another instance may have the same id but no recorded scope. Its scope is then computed and
+    /// reported too, so that the two can be compared.
     pub(super) fn for_report(&self, result: &ActionResult) -> ReportedScope {
         let physical_id = match result {
             ActionResult::Conflict { physical_id, .. } => physical_id.as_ref(),
@@ -121,8 +126,8 @@ impl Scopes {
         }
     }
 
-    /// Returns another instance that holds `physical_id` in the same scope and is not due for
-    /// deletion, if any.
+    /// Finds another instance that owns the object `physical_id` and is not about to be deleted. An
+    /// instance with the same id in an unrelated scope owns a different object, and is ignored.
     pub(super) fn live_holder(&self, physical_id: &str) -> Option<InstanceId> {
         let scope = self.own.scope;
         let elsewhere = self.unscoped_holder(physical_id);
@@ -136,11 +141,12 @@ impl Scopes {
         })
     }
 
-    /// Finds another instance that has `physical_id` but no recorded scope, meaning the context in
-    /// which its id is unique. Computes the missing scope from that instance's stored properties.
+    /// Finds another instance with the same `physical_id` whose scope was never recorded, and
+    /// computes that scope from its stored properties. The scope shows whether both ids name the
+    /// same object.
     ///
-    /// Returns `None` if the scope cannot be computed. The other instance then keeps conflicting
-    /// with every equal id.
+    /// Returns `None` if the scope cannot be computed. The other instance then conflicts with every
+    /// instance that has this id.
     fn unscoped_holder(&self, physical_id: &str) -> Option<(InstanceId, IdScope)> {
         if !self.own.scope.is_scoped() {
             return None;
@@ -246,8 +252,8 @@ fn reported_object(response: &ProviderResponse) -> Option<&ObjectState> {
     }
 }
 
-/// Hashes one part of the scope within which a physical id is unique. Never returns zero, which is
-/// reserved as a wildcard.
+/// Hashes a component of a physical id's scope. Never returns zero, because a zero component
+/// matches any value.
 fn digest(text: &str) -> u64 {
     let hash = blake3::derive_key(DIGEST_DOMAIN, text.as_bytes());
     let (first, _) = hash.split_first_chunk().expect("a hash has 32 bytes");

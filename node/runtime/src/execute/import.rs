@@ -17,9 +17,10 @@ use super::preflight::ActionSnapshot;
 /// All releases interpret JSON `null` as "properties unknown".
 pub(super) const NO_PROPERTIES: &[u8] = b"null";
 
-/// Builds the result of a successful import. The stored properties are set to [`NO_PROPERTIES`],
-/// which marks the object as newly imported, so that its first update cannot replace it. Types
-/// without an external object need no such protection.
+/// Builds the result of a successful import.
+///
+/// Stores [`NO_PROPERTIES`] as the applied properties. This marks the object as newly imported,
+/// which keeps its first update from replacing it. Types without an external object are not marked.
 pub(super) fn result(
     schema: &TypeSchema,
     snapshot: &ActionSnapshot,

@@ -11,10 +11,10 @@ use anneal_statemachine::view::AssignmentView;
 /// An action that this engine has to execute.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) struct AssignedAction {
-    /// The assignment at the time it was first seen.
+    /// A copy of the assignment from when this engine first saw it in the replicated state.
     pub(crate) assignment: AssignmentView,
-    /// Whether the type has no external object, in which case the provider usually responds
-    /// immediately.
+    /// Whether the action can be tried directly in the executor's loop. True for types without an
+    /// external object, whose provider usually responds immediately.
     pub(crate) is_inline: bool,
 }
 

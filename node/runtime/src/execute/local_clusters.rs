@@ -12,7 +12,8 @@ use std::path::{Path, PathBuf};
 use anneal_store::cluster_id::descends_from;
 use serde::{Deserialize, Serialize};
 
-/// Subdirectory of the host directory that holds the records, one file per data directory.
+/// Subdirectory of the host directory that lists the clusters on this host. Each file maps a data
+/// directory to its cluster id.
 const RECORDS: &str = "clusters";
 
 #[derive(Serialize, Deserialize)]
@@ -41,7 +42,8 @@ pub(crate) fn register(host_dir: &Path, cluster_id: &str, data_dir: &Path) {
     }
 }
 
-/// Returns the data directory of the cluster with this id, or of a cluster restored from it.
+/// Finds an existing data directory on this host that belongs to `cluster_id`, or to a cluster
+/// restored from that cluster.
 pub(super) fn data_dir_of(host_dir: &Path, cluster_id: &str) -> Option<PathBuf> {
     let mut all = records(host_dir).map(|(_, record)| record);
     let found = all.find(|record| {

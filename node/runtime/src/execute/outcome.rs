@@ -23,7 +23,7 @@ use bytes::Bytes;
 pub(crate) struct ActionInputs {
     /// The evaluated properties, in canonical form.
     pub(crate) properties: Option<Bytes>,
-    /// Digests of the values that the definition references.
+    /// Digests of the values that the action took from other resources.
     pub(crate) inputs: Vec<Input>,
     /// Secrets to redact from the response.
     pub(crate) secrets: Secrets,
@@ -78,21 +78,22 @@ pub(crate) fn from_apply(
     }
 }
 
-/// The state that a probe compares the object against, along with the secrets to redact.
+/// The expected state for a probe, which reads an object and compares it with that state. Every
+/// variant also carries the secrets to redact from the provider's response.
 #[derive(Clone, Debug)]
 pub(crate) enum ProbeTarget {
-    /// The probe does not follow an interrupted action, so compare the object with its last applied
-    /// state.
+    /// Compare the object with its last applied state. Used when no action was interrupted.
     LastApplied(Secrets),
     /// Compare the object with the inputs of the interrupted action, to find out whether that
     /// action took effect.
     LostAction(ActionInputs),
-    /// An action was interrupted and its inputs cannot be reconstructed, so the probe has no
-    /// expected state to compare with.
+    /// No expected state is available, because the inputs of the interrupted action cannot be
+    /// reconstructed. An existing object is always reported as different.
     Unknown(Secrets),
 }
 
-/// Converts the response to a probe.
+/// Converts the provider's response to a probe, which reads the object's actual state, into an
+/// `ActionResult`.
 pub(crate) fn from_probe(
     schema: &TypeSchema,
     target: ProbeTarget,
@@ -109,8 +110,8 @@ pub(crate) fn from_probe(
         Ok(Observed::Present(found)) if found.as_aimed && known => ActionResult::Probed(
             ProbeResult::MatchesTarget(reported_object(schema, found.made, used, &secrets)),
         ),
-        // The object exists, but which inputs produced its state is unknown. Report no inputs, so
-        // that the instance has no fingerprint until its next update.
+        // The object exists, but cannot be shown to match the intended inputs. Pass `None` for the
+        // inputs, so that the instance is not recorded as matching any until its next update.
         Ok(Observed::Present(found)) => ActionResult::Probed(ProbeResult::Differs(
             reported_object(schema, found.made, None, &secrets),
         )),
@@ -130,8 +131,10 @@ fn must_delete_first(schema: &TypeSchema, used: &ActionInputs) -> bool {
     schema.deletes_before_create(&properties)
 }
 
-/// Converts an import's result to a probe result. An import with an unknown outcome is probed by
-/// running the import again. If that fails permanently, the object is reported as absent.
+/// Converts the result of an import to a probe result.
+///
+/// If an import is interrupted, the probe that follows simply runs the import again. A permanent
+/// failure of that import is reported as an absent object.
 pub(crate) fn import_as_probe(ended: ActionResult) -> ActionResult {
     match ended {
         ActionResult::Done(done) => ActionResult::Probed(ProbeResult::Differs(done)),
@@ -185,8 +188,8 @@ pub(crate) fn declined(reason: impl Into<String>) -> ActionResult {
     }
 }
 
-/// Returns a result that requests a replacement. The new object's name will not conflict with the
-/// existing object's.
+/// Returns a result that requests a replacement, for the reason `because`. The old and new objects
+/// can coexist, because their names will not conflict.
 pub(super) fn needs_replacement(because: &str) -> ActionResult {
     ActionResult::NeedsReplace {
         reason: because.into(),
@@ -233,8 +236,9 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
         .map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
     let is_pending = failure.is_pending();
     let (before_effect, left) = match failure.verdict {
-        // An unknown outcome is normally reported as `Indeterminate`, which cannot carry the
-        // provider's retry delay. Report `Failed` instead, with `before_effect` set to `false`.
+        // The outcome is unknown, and the provider asked for a retry delay. The usual result,
+        // `Indeterminate`, has no field for that delay. Report `Failed` with `before_effect:
+        // false`, which also means that the object may have changed.
         FailureEffect::Unknown if retry_after_ms.is_some() => (false, None),
         FailureEffect::Unknown | FailureEffect::CannotTell => {
             return indeterminate(failure.message, None);
@@ -409,7 +413,8 @@ mod tests {
             panic!("expected a present object that differs");
         };
         assert!(done.values.iter().any(|value| value.sensitive));
-        // Without an interrupted action, the probe compares the object with its last applied state.
+        // If no action was interrupted, a probe compares the object with its last applied state,
+        // and can report a match.
         let found = from_probe(&schema(), ProbeTarget::LastApplied(secrets()), present());
         let ActionResult::Probed(ProbeResult::MatchesTarget(done)) = found else {
             panic!("expected a matching object");

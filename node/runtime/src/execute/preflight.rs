@@ -18,16 +18,19 @@ use anneal_statemachine::view::{AssignmentView, Dependencies};
 
 use super::ledger::AssignedAction;
 
-/// Maximum time that an update may be queued behind earlier steps of its chunk. After that, the
-/// update must be assigned again, for two reasons. The wait uses up the update's timeout, and the
-/// earlier results may not have been checked against the stack's newest revision yet.
+/// Maximum time that an update may wait for the earlier updates that were assigned along with it.
+/// After this time, the update must be assigned again.
+///
+/// Waiting uses up the update's timeout. In addition, the earlier results may not have been checked
+/// against the stack's newest revision yet.
 const MAX_FOLLOWER_WAIT: Duration = Duration::from_secs(1);
-/// An update that is queued behind earlier steps of its chunk may wait for at most `timeout /
-/// FOLLOWER_WAIT_DIVISOR` before it must be assigned again.
+/// Limits how much of its timeout an update may spend waiting for the earlier updates that were
+/// assigned along with it. After `timeout / FOLLOWER_WAIT_DIVISOR`, the update must be assigned
+/// again.
 const FOLLOWER_WAIT_DIVISOR: u32 = 50;
 
-/// Returns whether an update has been queued for too long behind earlier steps of its chunk. Its
-/// timeout runs from the time of assignment, so such an update must be assigned again.
+/// Returns whether an update has waited too long for the earlier updates that were assigned along
+/// with it. The update's timeout started at assignment, so it must then be assigned again.
 pub(crate) fn has_waited_too_long(assignment: &AssignmentView, waited: Duration) -> bool {
     let timeout =
         Duration::from_millis(assignment.not_after_ms.saturating_sub(assignment.since_ms));
@@ -43,14 +46,15 @@ pub(crate) enum DeclineReason {
     AssignmentEnded,
     #[error("the desired state has changed, or the stack is not starting new actions")]
     Revoked,
-    /// A dependency changed after the assignment, or was never created.
+    /// The named dependency has changed since the action was assigned, or was never created.
     #[error("dependency {0} has changed")]
     DependencyChanged(Text),
-    /// An earlier step in the same chunk did not succeed, or is waiting for a signal.
+    /// The action was assigned as part of a sequence (a chunk), and an earlier action in that
+    /// sequence did not succeed or is waiting for a signal.
     #[error("instance {0}, an earlier step in the same chunk, is not ready")]
     Predecessor(InstanceId),
-    /// An update that was assigned ahead of time in a chunk is no longer needed, or the earlier
-    /// steps produced different input values than expected.
+    /// The update was assigned before its dependencies had finished. Their results now differ from
+    /// the expected values, or make the update unnecessary.
     #[error("the earlier steps in the same chunk did not produce the expected values")]
     UnexpectedInputs,
     /// Another instance still depends on the instance to be deleted.
@@ -89,14 +93,15 @@ pub(crate) struct ActionSnapshot {
     pub(crate) import: Option<ExistingObject>,
     /// Present if the instance is waiting for signals.
     pub(crate) signal_wait: Option<AwaitedSignals>,
-    /// Whether the instance has any stored attributes other than its reference id.
+    /// Whether the instance has stored attributes, not counting the value that `get_resource`
+    /// returns.
     pub(crate) has_attributes: bool,
     /// Whether in-place updates are forbidden for this resource.
     pub(crate) no_update: bool,
     /// The resource's `ignore_changes`.
     pub(crate) ignored: IgnoredPaths,
-    /// Whether the object is healthy and matches its last applied state. If not, an update is
-    /// needed even if no property has changed.
+    /// Whether the object is healthy and still in the state that Anneal last applied. An update can
+    /// be skipped only if this is true and no property has changed.
     pub(crate) is_intact: bool,
     /// Whether an applied plan or the operator has approved the object's replacement.
     pub(crate) is_approved: bool,
@@ -105,21 +110,24 @@ pub(crate) struct ActionSnapshot {
     /// Whether the instance's create failed or was interrupted, so that its object may be
     /// incomplete.
     pub(crate) tainted: bool,
-    /// The state of the dependencies, which tells a probe whether an interrupted create can have
-    /// started. Set only if that create was part of a chunk, and its inputs were not recorded.
+    /// For a probe after an interrupted create, indicates whether the create can have started. Set
+    /// only if the create was assigned together with its dependencies, and its inputs were not
+    /// recorded.
     pub(crate) lost_predecessors: Option<LostPredecessors>,
     /// The instance that provides each referenced value, or `None` if the referenced resource has
     /// no instance.
     pub(crate) sources: BTreeMap<Reference, Option<InstanceId>>,
-    /// Whether this action probes an interrupted call that was started on this engine's host. Such
-    /// a call can outlive its engine, and only that host can determine the outcome.
+    /// Whether this action checks the outcome of an interrupted call that ran on this host. Such a
+    /// call can keep running after its engine dies, so only an engine on the same host can learn
+    /// the outcome.
     pub(crate) probes_local_call: bool,
 }
 
 impl ActionSnapshot {
-    /// Returns whether the action should still run, now that its referenced values (`inputs`) are
-    /// known. Only an update that was assigned before its dependencies finished can fail this
-    /// check: its inputs may differ from the expected values, or may turn out to be unchanged.
+    /// Returns whether the action should run, given the actual values of its references (`inputs`).
+    ///
+    /// Always true, except for an update that was assigned before its dependencies finished. Such
+    /// an update is skipped if its inputs differ from those expected, or have not changed at all.
     pub(crate) fn accepts_inputs(&self, references: &[Reference], inputs: &[Input]) -> bool {
         if !self.assignment.is_update_follower() {
             return true;
@@ -144,29 +152,33 @@ pub(crate) struct AwaitedSignals {
     /// The `Anneal::Wait` instances that compete for signals sent to the stack as a whole. Each
     /// such signal must reach only one instance.
     pub(crate) inbox_readers: Vec<InstanceId>,
-    /// The instances whose signals are passed to the provider.
+    /// The instances to which the awaited signals are sent. The signals that they have received are
+    /// passed to the provider.
     pub(crate) sources: Box<[InstanceId]>,
     pub(crate) timed_out: bool,
     /// Whether the action that waits for the signals is a delete.
     pub(crate) is_delete: bool,
 }
 
-/// Evidence about a create whose result was lost while its chunk was running. A chunk runs its
-/// actions in dependency order, so the state of the dependencies shows whether the create can have
-/// started.
+/// Indicates whether an interrupted create can have started.
+///
+/// The create was part of a chunk, a sequence of actions that run in dependency order. The state of
+/// its dependencies therefore shows how far the chunk got.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LostPredecessors {
     /// The interrupted create cannot have started, for example because a dependency was never
     /// created.
     NeverCreated,
-    /// All dependencies exist, so the create may have started. Holds their instance ids.
+    /// The interrupted create may have started, because all of its dependencies exist. Holds the
+    /// instance ids of those dependencies.
     Present(Box<[InstanceId]>),
 }
 
 /// The results of the steps completed so far in a chunk.
 #[derive(Debug, Default)]
 pub(crate) struct ChunkProgress {
-    /// Attribute values of the completed steps.
+    /// Attribute values from the actions that have finished so far. Later actions in the sequence
+    /// resolve their references from these values.
     pub(crate) produced: ChunkValues,
     /// Instances that were successfully applied or deleted.
     pub(crate) done: BTreeSet<InstanceId>,
@@ -214,9 +226,9 @@ pub(crate) fn check_and_snapshot(
     }
     let current = resource.current.filter(|current| current.id == instance);
     let source = |reference: &Reference| {
-        // Resolve each reference by resource name, to the current instance. The stored dependencies
-        // are ambiguous during an update, because they include both the old and the new instance of
-        // a replaced resource.
+        // Look up the referenced resource by name, and use its current instance. The stored
+        // dependency list cannot be used: during an update, it contains both the old and the new
+        // instance of a replaced resource.
         let named = machine.resource_named(assignment.stack, &reference.resource);
         let named = named.and_then(|named| machine.resource(named));
         (
@@ -255,8 +267,8 @@ pub(crate) fn check_and_snapshot(
         tainted: row.tainted,
         lost_predecessors: predecessors_of_lost_create(machine, row),
         sources: references.iter().map(source).collect(),
-        // If the interrupted call recorded a host, its probe is assigned only to engines on that
-        // host, so no host comparison is needed here.
+        // No need to compare `effect.host` with this engine's host. If the interrupted call
+        // recorded a host, the probe is assigned only to engines on that host.
         probes_local_call: assignment.action == Action::Probe
             && row
                 .effect
@@ -266,11 +278,12 @@ pub(crate) fn check_and_snapshot(
     })
 }
 
-/// Returns the state of the instance's dependencies, if its create was assigned in the same chunk
-/// as theirs and its result was lost.
+/// Uses the state of an instance's dependencies to judge whether its interrupted create can have
+/// started.
 ///
-/// Such a create has no `target_fingerprint`. That digest of its inputs can be recorded only at
-/// assignment, or later once all dependencies have been observed.
+/// Applies only to a create that was assigned together with those of its dependencies. Its inputs
+/// were unknown at that time, so it has no `target_fingerprint` (a digest of the inputs). That
+/// digest can be added later only after all dependencies have been observed.
 fn predecessors_of_lost_create(
     machine: &StateMachine,
     row: &InstanceRow,
@@ -282,12 +295,12 @@ fn predecessors_of_lost_create(
     let required = row.requires.iter();
     let required = required.filter_map(|id| Some(machine.instance(*id)?.row));
     let required: Vec<&InstanceRow> = required.collect();
-    // A create starts only after its dependencies exist, so an absent dependency proves that the
-    // interrupted create never started.
+    // A create starts only after its dependencies exist. If a dependency was never created, the
+    // interrupted create cannot have started.
     //
-    // This does not hold for inline types, which have no external object. Such an instance counts
-    // as absent as soon as its result is lost, although later steps may have used its value.
-    // Recreating the instance may yield a different value.
+    // Types without an external object (`derived_id`) are an exception. Such an instance counts as
+    // absent once its result is lost, even if later steps have used its value. Creating it again
+    // may also give a different value.
     let never_created = |it: &&InstanceRow| {
         it.observed == ObservedState::Absent && !it.seen_present && !it.traits.derived_id
     };
@@ -323,7 +336,8 @@ fn check_dependencies(
     }
 }
 
-/// Checks that every instance that depends on `instance` was deleted earlier in this chunk.
+/// Checks that `instance` can be deleted because nothing depends on it any more. Dependents listed
+/// in `progress.done` are ignored, because this engine has just deleted them.
 fn check_no_dependents(
     machine: &StateMachine,
     instance: InstanceId,

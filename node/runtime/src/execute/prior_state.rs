@@ -24,16 +24,17 @@ impl PriorState {
         let instance = snapshot.assignment.instance;
         match snapshot.assignment.action {
             Action::Create => Ok(Self::default()),
-            // The type has no external object, so the delete only removes Anneal's record. Load
-            // only the provider's private data, and skip the properties and attributes.
+            // Deleting a resource without an external object only removes Anneal's record. That
+            // needs no properties or attributes, so load only the provider's private data.
             Action::Delete if snapshot.traits.derived_id && !snapshot.continues_delete() => {
                 Ok(Self {
                     private: rows.private(instance)?.unwrap_or_default(),
                     ..Self::default()
                 })
             }
-            // Skip the storage range scan if the instance has no attributes. A scan costs as much
-            // as several point reads, and also freezes the current write buffer.
+            // The instance has no attributes, so do not scan storage for them. Even an empty range
+            // scan costs as much as several point reads, and freezes the store's current write
+            // buffer.
             _ if !snapshot.has_attributes => Self::with_attributes(rows, instance, Vec::new()),
             Action::Delete | Action::Update | Action::Probe => Self::load(rows, instance),
         }

@@ -56,7 +56,7 @@ pub struct ProviderEnv {
     pub lease: watch::Receiver<BootTime>,
     /// Base URL to which external systems send signals.
     pub signal_url: Arc<str>,
-    /// Finds the dependents that a replacement affects.
+    /// Callback that finds the dependents that must be replaced when an object is replaced.
     pub replaced_along: super::ReplacedAlong,
     /// Recent results of the data sources that give providers their credentials.
     pub tokens: Arc<TokenCache>,
@@ -80,12 +80,14 @@ pub(crate) struct ProviderRequest {
     definition: Arc<DefinitionRow>,
     properties: Properties,
     used: Option<ActionInputs>,
-    /// Secrets to redact from the response to a probe that has no evaluated properties. Such a
-    /// probe occurs when the interrupted action's inputs cannot be reconstructed.
+    /// Secrets to redact from a probe's response. Used when the inputs of the interrupted action,
+    /// which normally supply the secrets, cannot be reconstructed.
     secrets: Secrets,
-    /// Fallback for a probe that cannot reconstruct the inputs of the interrupted action. Holds the
-    /// properties without references, which cannot have changed, and the names of the other
-    /// properties.
+    /// The properties that a probe can still compare when the interrupted action's inputs cannot be
+    /// reconstructed.
+    ///
+    /// The first element holds the properties without references, whose values cannot have changed.
+    /// The second names the remaining properties.
     partial_properties: Option<(Properties, Vec<String>)>,
     config: ResolvedConfig,
     /// Set if the provider configuration reads other resources or data sources. In that case,
@@ -172,9 +174,9 @@ impl ProviderRequest {
             Action::Probe => request.prepare_probe(rows, progress)?,
         };
         if moved_from.is_some() {
-            // The interrupted update targeted a new provider location, but this probe reads the old
-            // location. Discard the update's inputs, so that the old object is not mistaken for the
-            // update's result.
+            // This probe reads the object at its old location, whereas the interrupted update
+            // targeted a new location. The object found cannot be the update's result, so do not
+            // compare it with the update's inputs.
             request.discard_target();
         }
         let ended = match ended {
@@ -217,8 +219,8 @@ impl ProviderRequest {
         })
     }
 
-    /// Detects an update whose new provider configuration points to a different location. Returns
-    /// the previously applied definition in that case, and `None` otherwise.
+    /// Returns the previously applied definition if this update would move the object, because its
+    /// provider configuration now points to another location. Returns `None` otherwise.
     fn moved_from(&self, rows: &Rows<'_>) -> std::io::Result<Option<DefinitionRow>> {
         let assignment = &self.snapshot.assignment;
         let updates = assignment.lost_action.unwrap_or(assignment.action) == Action::Update;
@@ -235,8 +237,8 @@ impl ProviderRequest {
         }))
     }
 
-    /// Discards the inputs of the interrupted action. The probe then has no expected state to
-    /// match, and cannot conclude that the action succeeded.
+    /// Keeps a probe from concluding that the interrupted action succeeded, by discarding the
+    /// inputs that the object would be compared with. The secrets are kept for redaction.
     fn discard_target(&mut self) {
         if let Some(used) = self.used.take() {
             self.secrets = used.secrets;
@@ -244,11 +246,10 @@ impl ProviderRequest {
         self.partial_properties = None;
     }
 
-    /// Prepares the probe that follows an interrupted action.
+    /// Prepares a probe, which reads the object to learn whether an interrupted action took effect.
     ///
-    /// Evaluates the action's inputs again, and compares their fingerprint with the recorded
-    /// fingerprint. If they match, the probe can check the object against the state that the action
-    /// was meant to produce.
+    /// The probe needs that action's inputs, so they are evaluated again. If their digest matches
+    /// the recorded fingerprint, the probe can compare the object with the intended result.
     fn prepare_probe(
         &mut self,
         rows: &Rows<'_>,
@@ -275,9 +276,9 @@ impl ProviderRequest {
             self.snapshot.assignment.target_fingerprint,
             &self.snapshot.lost_predecessors,
         ) {
-            // The interrupted create recorded no fingerprint of its inputs. The inputs evaluated
-            // now are still the same, provided that every reference resolves to an instance that
-            // the create depended on.
+            // The interrupted create recorded no digest of its inputs, so compare dependencies
+            // instead. If every reference still resolves to an instance that the create depended
+            // on, the inputs are unchanged.
             (None, Some(LostPredecessors::Present(required))) => {
                 let mut sources = self.snapshot.sources.values();
                 sources.all(|source| {
@@ -412,16 +413,16 @@ impl ProviderRequest {
         let creates = assignment.lost_action.unwrap_or(assignment.action) == Action::Create;
         let object = self.snapshot.import.as_ref();
         object.filter(|object| {
-            // The probe after an interrupted adoption of a previous cluster's object needs no
-            // import. Whether that action adopted an object or created a new object, the object has
-            // this instance's ownership tag, so an ordinary probe finds it.
+            // Do not repeat an interrupted adoption of an object that a previous cluster left
+            // behind. The adoption either tagged that object or created a new object with this
+            // instance's ownership tag. An ordinary probe finds either by the tag.
             let is_probe = assignment.action == Action::Probe && object.is_leftover();
             creates && self.used.is_some() && !is_probe
         })
     }
 
-    /// Adds an import hint to a conflict, because the user may want this resource to manage the
-    /// existing object.
+    /// If the provider reports that the object already exists, appends the `anneal stack import`
+    /// command with which the user can manage that object.
     fn add_import_hint(&self, applied: Applied) -> Applied {
         let Applied::Conflict {
             physical_id,
@@ -521,8 +522,8 @@ impl ProviderRequest {
                 if !imports {
                     return outcome::from_apply(schema, used, outcome);
                 }
-                // An import does not modify the object. A subsequent update applies the desired
-                // properties.
+                // Do not record the desired properties as applied, because an import does not
+                // modify the object. The update that follows applies them.
                 used.properties = None;
                 let ended = outcome::from_apply(schema, used, outcome);
                 match self.snapshot.assignment.action {

@@ -36,7 +36,8 @@ struct Server {
     parameters: Option<Digest>,
 }
 
-/// Calls the provider to continue the delete in `request`.
+/// Resumes the delete of a software deployment that is waiting for signals from its servers. Checks
+/// which servers no longer exist, and then calls the provider.
 pub(super) async fn continue_delete(
     shared: &Executor,
     ctx: &CallContext,

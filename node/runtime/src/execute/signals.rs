@@ -6,8 +6,10 @@ use anneal_store::replica::Rows;
 
 use super::preflight::ActionSnapshot;
 
-/// If `sources` includes a stack's signal inbox, returns all `Anneal::Wait` instances of that
-/// stack. They share the inbox, and each signal must reach only one of them.
+/// Returns the `Anneal::Wait` instances that compete for the signals from `sources`.
+///
+/// Signals sent to a whole stack go to the stack's inbox. All waits in the stack read that inbox,
+/// but each signal must reach only one of them. The result is empty if `sources` contains no inbox.
 pub(super) fn inbox_readers(machine: &StateMachine, sources: &[InstanceId]) -> Vec<InstanceId> {
     let stacks = sources.iter().filter_map(|source| source.inbox_owner());
     stacks

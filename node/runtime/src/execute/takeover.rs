@@ -1,9 +1,11 @@
-//! Prevents a create from adopting an object that a live resource owns. Also determines which
-//! objects of other resources a delete may destroy along with its own object.
+//! Keeps an action from taking or destroying an object that another resource owns.
 //!
-//! `overwrite`, `adopt` and imports are meant for objects without an owner. The check combines two
-//! sources: the provider knows which object a create would adopt, and the replica knows which
-//! resource owns that object.
+//! A create can reuse an existing object through `overwrite`, `adopt` or an import, but only if the
+//! object has no owner. The provider reports which object would be reused, and the replica shows
+//! who owns that object.
+//!
+//! A delete can destroy other objects along with its own. This module also decides when that is
+//! allowed.
 
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
@@ -59,9 +61,9 @@ async fn check_create<'o>(
         return Ok(operation);
     };
     let type_name = &*prepared.snapshot.assignment.type_name;
-    // Adoption searches for an object that a previous cluster left behind. Create a new object
-    // instead if none is found, or if a live resource owns the match. The latter can happen because
-    // a search by content also matches the object of a resource with identical properties.
+    // `Adopt` looks for an object that a previous cluster left behind. Fall back to a plain create
+    // if there is no match, or if a live resource owns the match. A search by content can find such
+    // an object when two resources have identical properties.
     if let ProviderOperation::Adopt(lookup, _) = operation
         && scopes.is_exclusive()
         && let Ok(found) = prepared.provider.left_by_another_cluster(ctx, lookup).await
@@ -105,8 +107,8 @@ fn ownership_conflict(
     let is_local = |(cluster, instance): &(&str, InstanceId)| {
         id_at_creation(&surroundings.cluster_id, *instance) == *cluster
     };
-    // Also check the ownership tag, which identifies the owner even if the object is reached by
-    // another path, such as a symbolic link.
+    // Look up the owner by the object's ownership tag as well as by its id. The same object can
+    // have several ids, for example a file that is reached through a symbolic link.
     let tagged = tag.filter(is_local).map(|(_, instance)| instance);
     let mut owners = scopes.live_holder(id).into_iter().chain(tagged);
     let local = shared
@@ -118,14 +120,14 @@ fn ownership_conflict(
                 "{id} belongs to {name}, and was left unchanged. Remove it from that stack \
                  first (`deletion_policy: retain` keeps the object), or choose another name"
             ),
-            // Wait for the owner's deletion only if the owner is in another stack. An owner in the
-            // same stack may be about to release the object, whereas its deletion would destroy the
-            // object. In that case, retry the create instead.
+            // If the owner is in another stack, wait until the owner is deleted. If the owner is in
+            // this stack, retry the create instead: that owner may be about to release the object,
+            // whereas deleting the owner would destroy the object.
             !same_stack,
         ),
         None => {
-            // An explicit import means that the operator wants to move the object away from the
-            // other cluster.
+            // An object tagged by another cluster is a conflict, unless this is an explicit import.
+            // An import shows that the operator wants to move the object to this cluster.
             let (cluster, _) = tag.filter(|tag| !is_local(tag) && !importing)?;
             let data_dir = data_dir_of(&surroundings.host_dir, cluster)?;
             let (stack, resource) = (
@@ -153,8 +155,8 @@ struct LiveOwner {
     same_stack: bool,
 }
 
-/// Returns the resource that owns `instance`, or `None` if the instance no longer exists, is about
-/// to be deleted or is currently being created by `request`.
+/// Returns the resource of `instance` if that resource still needs its object. Returns `None` if
+/// the instance is gone, is about to be deleted, or is the instance that `request` creates.
 fn live_owner(
     machine: &StateMachine,
     request: &ProviderRequest,
@@ -167,9 +169,9 @@ fn live_owner(
     let same_stack = resource.stack == own.stack;
     let desired = resource.desired.and_then(|desired| desired.definition);
     if same_stack && desired != Some(owner.row.definition) {
-        // The owning resource is in the same stack and is being changed too, so assume that it
-        // gives up the object. This lets a single change move a file path from one resource to
-        // another.
+        // The owner is in the same stack, and its definition is changing too. Assume that the owner
+        // releases the object, and report no conflict. A single change can then move a file path
+        // from one resource to another.
         return None;
     }
     let stack = machine.stack(resource.stack)?.row;
@@ -180,8 +182,8 @@ fn live_owner(
     Some(LiveOwner { name, same_stack })
 }
 
-/// Resolves ownership tags to resources, so that a provider can check whether a delete may also
-/// destroy other objects that Anneal manages.
+/// Looks up the resource that owns an object, given the object's ownership tag. Deleting an object
+/// can destroy others with it, so providers use this lookup to check whether that is allowed.
 pub(super) struct TaggedObjects {
     replica: Replica,
     cluster_id: Arc<str>,

@@ -25,9 +25,9 @@ use tonic::service::RoutesBuilder;
 use self::{provider::LateProvider, relay::Relay};
 use crate::engine::Part;
 
-/// The key under which late inputs, the arguments evaluated at call time, are described. Used both
-/// as a stack parameter name and as a key in provider configurations. In both places, the value is
-/// a string that contains JSON.
+/// Key of the JSON string that describes a stack's late inputs: arguments that are evaluated just
+/// before each provider call. The key appears both among the stack's parameters and in provider
+/// configurations.
 const LATE_KEY: &str = "$late";
 
 /// Interval between calls of [`LateEvaluator::sweep`].

@@ -16,8 +16,8 @@ use serde_json::Value as Json;
 use super::LATE_KEY;
 use super::relay::{LateValues, Relay};
 
-/// The key within `TERRAFORM_PROPERTY` that marks a resource as having arguments that are evaluated
-/// at call time, such as write-only arguments.
+/// A key in a resource's `TERRAFORM_PROPERTY` object. Present if some of the resource's arguments,
+/// such as write-only arguments, must be evaluated just before each provider call.
 const LATE_MEMBER: &str = "late";
 
 pub(super) struct LateProvider {
@@ -98,9 +98,9 @@ impl LateProvider {
             Err(failure) => first.describe(redact(failure, arguments)),
         };
         if failure.verdict != FailureEffect::NothingDone || !ctx.may_act() {
-            // Do not retry: the call may have had an effect, or may no longer run. Its credentials
-            // may have expired, so renew them for the next call. Renew in the background, so that
-            // the failure is reported without delay.
+            // Do not retry if the call may have changed the object, or if it is no longer allowed
+            // to run. Expired credentials may have caused the failure, so still renew them for the
+            // next call. Do that in the background, to report the failure without delay.
             let (relay, ctx) = (self.relay.clone(), ctx.clone());
             tokio::spawn(async move { Configured::new(&relay, &ctx, true).await.map(drop) });
             return Err(failure);
@@ -114,9 +114,11 @@ impl LateProvider {
         }
     }
 
-    /// Reads or probes an object. The provider detects drift by planning against the resource's
-    /// arguments, so write-only arguments are evaluated and added first. If they are unavailable,
-    /// the comparison runs without them.
+    /// Reads or probes an object.
+    ///
+    /// A Terraform provider detects drift by planning with the resource's arguments. Write-only
+    /// arguments are not stored, so they are evaluated and added first. If that fails, the read
+    /// continues without them.
     async fn observe(
         &self,
         ctx: &CallContext,
@@ -160,9 +162,9 @@ impl Configured {
         };
         let mut config = Json::clone(&ctx.config);
         insert_all(&mut config, &values);
-        // Tag the provider configuration with a name that does not depend on its credentials. When
-        // the credentials change, the plugin host uses this name to find and stop the plugin
-        // process that still has the old credentials.
+        // New credentials start a new plugin process. Label the configuration with a name that
+        // stays the same across credentials, so that the plugin host can find and stop the old
+        // process.
         config[LATE_KEY] = format!("{stack} {description}").into();
         let ctx = CallContext {
             config: Arc::new(config),
@@ -186,8 +188,9 @@ impl Configured {
     }
 }
 
-/// Returns whether every provider argument that is evaluated at call time also has a value stored
-/// at plan time. If so, the call can use the stored values when evaluation fails.
+/// Returns whether the call can fall back on values stored at plan time if evaluating the
+/// provider's arguments fails. Every argument that is evaluated at call time must have such a
+/// value.
 fn is_wholly_stored(description: &str) -> bool {
     let description: Json = serde_json::from_str(description).unwrap_or_default();
     description["required"]
@@ -270,7 +273,7 @@ impl Provider for LateProvider {
         ctx: &CallContext,
         request: AcceptRequest<'_>,
     ) -> Result<Option<Accepted>, Failure> {
-        // Unlike other calls, this call gets no write-only arguments. The properties that it
+        // Do not add write-only arguments to this call. The properties that `accept_changes`
         // returns are persisted, and write-only values must never be stored.
         let call = |ctx| async move { self.inner.accept_changes(&ctx, request).await };
         self.call(ctx, &[], call).await

@@ -61,8 +61,8 @@ impl Relay {
         for member in self.planning_member(stack).into_iter().chain(leader) {
             let response = tokio::time::timeout(TIMEOUT, self.send(member, request.clone())).await;
             result = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-            // Try the next member only after an error other than a timeout. A member that timed out
-            // may still be evaluating, and asking another would open the ephemeral resources twice.
+            // Stop after a success or a timeout. A member that timed out may still be evaluating,
+            // so asking another member would open the ephemeral resources twice.
             if (result.as_ref().err()).is_none_or(|it| it.code() == Code::DeadlineExceeded) {
                 break;
             }
@@ -135,9 +135,8 @@ fn find_stack(state: &StateMachine, ctx: &CallContext, origin: InstanceId) -> Op
     if let Some(instance) = state.instance(origin) {
         return Some(state.resource(instance.row.resource)?.stack);
     }
-    // The instance `origin` no longer exists. The call may be for an orphaned object of that
-    // instance, which another instance with the same `origin` now tracks. Search all stacks for
-    // that instance.
+    // The instance `origin` is gone, but may have left an orphaned object. A new instance tracks
+    // such an object and records the same `origin`. Search all stacks for that instance.
     let owns = |stack: &StackId| {
         let resource = state.resource_named(*stack, &ctx.resource);
         let resource = resource.and_then(|id| state.resource(id));

@@ -265,8 +265,8 @@ pub async fn register(
 ) -> Result<EngineRef, Status> {
     declare(replica, request.types).await?;
     if request.member_id == 0 {
-        // Member id 0 means that the request only declares worker types. Register no engine, and
-        // return the applied log index in place of an incarnation.
+        // A request with member id 0 only declares worker types, so register no engine. Reuse the
+        // `incarnation` field to return the applied log index.
         return Ok(EngineRef {
             member: 0,
             incarnation: *replica.applied().borrow(),

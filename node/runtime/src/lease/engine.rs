@@ -111,8 +111,8 @@ impl Engine {
 
     /// Gives up the lease and the registration, which aborts all running calls.
     pub fn surrender(&self) {
-        // Update the lost-lease metric only if the lease is still valid. `on_lease_expired` has
-        // already counted an expired lease.
+        // Count a lost lease here only if it was still valid. `on_lease_expired` counts expired
+        // leases, so they would otherwise be counted twice.
         if self.holds_lease() && !*self.draining.borrow() {
             METRICS.record_lost_lease();
         }
@@ -170,8 +170,8 @@ impl Engine {
     pub fn call_ended(&self) {
         self.running.fetch_sub(1, Ordering::AcqRel);
         self.idle.notify_waiters();
-        // Report the number of idle calls again. The leader sees that a call has ended, but cannot
-        // tell whether that call was counted as idle.
+        // When a call ends, the leader cannot tell whether that call was among the idle calls. Send
+        // the idle count again to keep the leader's view accurate.
         if self.waiting() > 0 {
             self.waiting_changed.notify_one();
         }

@@ -31,11 +31,12 @@ pub const MAX_INTAKE_BATCHES: usize = 1_024;
 /// this exceeds the maximum number of outstanding reads.
 pub const MAX_QUEUED_READ_RESPONSES: usize = 4_096;
 
-/// The leader state that the hub needs from the replica.
+/// Gives `EngineHub` the information from the leader's replica that is needed to respond to
+/// heartbeats.
 pub trait LeaderState: Send + Sync {
     /// Returns the leader's applied index and the time of its last quorum acknowledgement.
     fn leader_status(&self) -> LeaderStatus;
-    /// Returns the leader's current state time, in milliseconds.
+    /// Returns the current time on the state machine's clock, in milliseconds.
     fn state_time_ms(&self) -> u64;
     /// Returns the engines that are registered and not expired.
     fn registered(&self) -> Vec<EngineRef>;
@@ -58,8 +59,10 @@ pub struct ReadResponse {
     pub response: proto::ObservationAnswer,
 }
 
-/// The lease table, kept for as long as this member remains the leader. The table survives a
-/// restart of the hub, so that this leader never renews a lease after proposing its expiry.
+/// The leader's table of engine leases.
+///
+/// A leader must never renew a lease after proposing its expiry. The table is therefore kept for
+/// the whole leadership, even if the `EngineHub` is restarted.
 pub type SharedLeaseTable = Arc<Mutex<LeaseTable<EngineRef>>>;
 
 /// The leader's streams to all engines. Closed when the leadership ends.
@@ -69,8 +72,8 @@ pub struct EngineHub {
     links: Mutex<BTreeMap<EngineRef, mpsc::Sender<FromLeader>>>,
     intake: mpsc::Sender<ReceivedResults>,
     read_responses: mpsc::Sender<ReadResponse>,
-    /// Each engine's last reported number of idle provider calls, and a flag that is set until
-    /// `take_waiting` returns that report. A missing entry means zero.
+    /// Each engine's last report of idle provider calls, as `(count, is_unread)`. `take_waiting`
+    /// clears `is_unread`. A missing entry means a count of zero.
     waiting: Mutex<BTreeMap<EngineRef, (u32, bool)>>,
     availability: watch::Sender<u64>,
 }
@@ -192,8 +195,8 @@ impl EngineHub {
         updates
     }
 
-    /// Records how many of an engine's provider calls are idle. Marks the report as unread even if
-    /// the number is unchanged, because the number may now cover different calls.
+    /// Stores an engine's reported number of idle provider calls, for `take_waiting` to return. An
+    /// unchanged number still counts as a new report, because different calls may be idle now.
     fn record_waiting(&self, engine: EngineRef, waiting: u32) {
         let mut reported = lock(&self.waiting);
         if waiting > 0 || reported.contains_key(&engine) {
@@ -279,7 +282,8 @@ impl EngineHub {
         let before = table.status(&engine, now);
         let mut decision = table.heartbeat(engine, reported, leader, now);
         if decision == RenewalDecision::Rejected(RenewalRejection::NotRegistered) {
-            // The engine may have registered since the lease table was last synchronized.
+            // The lease table may be out of date if the engine has only just registered. Refresh
+            // the table from the state machine, and try again.
             drop(table);
             self.sync_registrations();
             table = lock(&self.table);

@@ -249,8 +249,8 @@ impl LeaderLink {
             running: self.engine.running(),
             waiting: self.engine.waiting(),
             draining: *self.engine.draining().borrow(),
-            // Keep this field last. `start_heartbeat` records the time from which the renewed lease
-            // is counted, so it should run just before sending.
+            // Keep this field last, so that `start_heartbeat` runs just before sending. The renewed
+            // lease is counted from the time of that call.
             sequence: self.engine.start_heartbeat(),
         };
         send_message(outbound, from_engine::Message::Heartbeat(beat)).await

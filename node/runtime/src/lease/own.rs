@@ -1,8 +1,8 @@
-//! The engine's conservative view of when its lease expires.
+//! The engine's conservative estimate of when its lease expires. Performs no I/O.
 //!
-//! The lease period is counted from the time the heartbeat was sent, minus the age of the leader's
-//! last quorum acknowledgement. This ensures that the lease is not extended by a slow response, or
-//! by a leader that does not know it was deposed. This module does no I/O.
+//! A lease is counted from when the heartbeat was sent, so a slow response cannot extend it. The
+//! time since a quorum last acknowledged the leader is also subtracted, so a deposed leader cannot
+//! extend the lease either.
 
 use std::collections::VecDeque;
 
@@ -18,7 +18,8 @@ pub struct Renewal {
     pub sequence: u64,
     /// Duration of the lease.
     pub lease_ms: u64,
-    /// Age of the leader's last quorum acknowledgement when the heartbeat arrived.
+    /// Time since a quorum last acknowledged the leader, measured when the leader received the
+    /// heartbeat. Subtracted from the lease duration.
     pub quorum_age_ms: u64,
     /// The time on the state machine's clock at which the leader responded, in milliseconds.
     pub state_time_ms: u64,
@@ -30,8 +31,9 @@ pub struct OwnLease {
     last_sequence: u64,
     outstanding: VecDeque<(u64, BootTime)>,
     end: Option<BootTime>,
-    /// Maps the state machine's clock to the local clock. Holds the state time from the last
-    /// renewal and the local time at which its heartbeat was sent.
+    /// A reference point for converting the state machine's time to local time. Pairs the state
+    /// machine's time in the last lease renewal with the local time at which the matching heartbeat
+    /// was sent.
     state_time: Option<(u64, BootTime)>,
 }
 

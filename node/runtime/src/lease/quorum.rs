@@ -25,9 +25,11 @@ impl QuorumClock {
         }
     }
 
-    /// Converts the time at which a quorum `acknowledged` the leader to `BootTime`. If the system
-    /// was suspended since the previous call, assumes that the acknowledgement came first, so that
-    /// the result is never too recent.
+    /// Converts `acknowledged`, the time of the leader's last quorum acknowledgement, to
+    /// `BootTime`.
+    ///
+    /// If the system was suspended since the previous call, the acknowledgement is assumed to
+    /// predate the suspend. The result may thus be too old, but is never too recent.
     pub fn to_boot_time(
         &mut self,
         acknowledged: Instant,
@@ -81,7 +83,7 @@ mod tests {
         clock.to_boot_time(after(100), after(150), boot(1_150));
         let before_sleep = clock.to_boot_time(after(155), after(160), boot(61_160));
         assert!(before_sleep <= boot(1_155), "{before_sleep:?}");
-        // An acknowledgement received after the suspend is recent.
+        // An acknowledgement that arrives after the system has resumed must not be backdated.
         let fresh = clock.to_boot_time(after(300), after(310), boot(61_310));
         assert_eq!(fresh, boot(61_300));
     }

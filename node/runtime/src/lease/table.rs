@@ -55,7 +55,8 @@ pub enum RenewalDecision {
     Renewed {
         /// Duration of the renewed lease.
         lease_ms: u64,
-        /// Age of the leader's last quorum acknowledgement.
+        /// Time since a quorum last acknowledged the leader. The engine subtracts this time from
+        /// its lease.
         quorum_age_ms: u64,
     },
     Rejected(RenewalRejection),
@@ -199,8 +200,9 @@ impl<E: Ord + Copy> LeaseTable<E> {
         due
     }
 
-    /// Makes `expire_due` return the engine again. Called when the outcome of its expiry proposal
-    /// is unknown. The lease remains unrenewable, because that proposal may still be committed.
+    /// Retries the expiry of `engine` after a proposal with an unknown outcome: `expire_due` will
+    /// return the engine again. The lease still cannot be renewed, because the first proposal may
+    /// yet be committed.
     pub fn retry_expiry(&mut self, engine: E) {
         if let Some(lease) = self.leases.get_mut(&engine) {
             lease.proposed = false;

@@ -18,8 +18,8 @@ pub fn spawn_watchdog(engine: Arc<Engine>) -> io::Result<JoinHandle<()>> {
     let timer = BootTimer::new()?;
     Ok(tokio::spawn(async move {
         if let Err(error) = watch(&engine, &timer).await {
-            // Logging the error is enough here. Until the member stops, each provider call still
-            // has its own, less precise timer that aborts the call when the lease expires.
+            // Only log the failure. Each provider call has its own, less precise timer, so calls
+            // are still aborted when the lease expires.
             anneal_telemetry::error!(%error, "the lease timer failed");
         }
     }))

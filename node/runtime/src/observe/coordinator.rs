@@ -38,12 +38,11 @@ use crate::lease::hub::{EngineHub, ReadResponse};
 /// Maximum number of outstanding reads across all engines. Batched reads count as a fraction of a
 /// read.
 const MAX_PENDING_READS: usize = 256;
-/// How long drift reads pause when they reach their rate limit. Tokens accumulate during the pause,
-/// so reads are sent in batches. A wake-up and a request per read would cost more than the read
-/// itself.
+/// How long drift reads pause after reaching their rate limit.
 ///
-/// At the default rate, a batch has 50 reads. That fits into an engine's queue even if each read is
-/// for a different stack and needs its own request.
+/// Sending each read as soon as the limit allows would cost more in wake-ups and requests than the
+/// read itself. The pause lets reads go out in batches, of 50 at the default rate. An engine's
+/// queue can hold a whole batch, even if every read needs its own request.
 const THROTTLE_PAUSE_MS: u64 = 125;
 /// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
@@ -89,11 +88,11 @@ struct ActiveCheck {
 enum CheckRequester {
     /// A caller that is waiting for the result.
     Caller(oneshot::Sender<DriftReport>),
-    /// A check that was requested through the Raft log, whose result is stored with the stack.
-    /// Holds the log index of the request.
+    /// The check was requested by the Raft log entry at this index. The result is stored with the
+    /// stack.
     Stack(u64),
-    /// The coordinator itself. After finding an object missing, it checks whether similar objects
-    /// in the stack are missing too.
+    /// The coordinator started the check itself after finding an object missing, to see whether
+    /// similar objects in the stack are missing too.
     Peers(vanished::PeerSurvey),
 }
 
@@ -295,8 +294,8 @@ impl DriftCoordinator {
         }
     }
 
-    /// Returns how many more reads may be in flight, in fractional units: an unbatched read takes
-    /// `PARTS_PER_TOKEN` units.
+    /// Returns the remaining capacity for drift reads in flight. An individual read uses
+    /// `PARTS_PER_TOKEN` units of capacity, and a batched read uses fewer.
     fn free_parts(&self) -> usize {
         (MAX_PENDING_READS * PARTS_PER_TOKEN).saturating_sub(self.pending_parts)
     }
@@ -313,7 +312,6 @@ impl DriftCoordinator {
         })
     }
 
-    // Explicit checks
 
     // Read requests
 
@@ -434,8 +432,9 @@ impl DriftCoordinator {
     fn handle_response(&mut self, response: ReadResponse) {
         let instance = InstanceId(response.response.instance);
         if response.response.sequence == UNSOLICITED {
-            // The engine sent this response on its own, after a provider notification. Record the
-            // difference, but keep waiting for any read of the instance that the leader requested.
+            // The leader did not request this read: the engine made it after a provider
+            // notification. Record any drift. Do not treat the message as the response to a pending
+            // read of the same instance.
             if let Some(Found::Different(different)) = response.response.found {
                 self.differences.extend(decode_item(&different));
             }
@@ -459,8 +458,8 @@ impl DriftCoordinator {
             Found::Same(_) => note(&mut |report| report.read += 1),
             Found::PassedOver(_) => note(&mut |_| {}),
             Found::Failed(failed) => {
-                // Forget when the stack was last scanned. Plans skip reading objects after a recent
-                // drift scan, which is only safe if that scan read every object.
+                // Plans skip refreshing objects after a recent drift scan. That is unsafe now that
+                // an object could not be read, so forget the stack's last scan time.
                 self.freshness.remove(pending.stack);
                 anneal_telemetry::debug!(resource = %pending.resource, reason = failed.reason, "refresh failed");
                 note(&mut |report| {

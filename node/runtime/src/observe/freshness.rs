@@ -1,5 +1,5 @@
-//! Tracks how recently the leader has read every object of a stack, so that a plan can state the
-//! age of its observations. The times are not persisted.
+//! Tracks when each stack last had a complete drift scan, so that a plan can report how current its
+//! information is. The times exist only in the leader's memory.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -29,7 +29,8 @@ impl Freshness {
         self.stacks().get(&stack)?.observed_ms
     }
 
-    /// Records that the known state of every object in the stack dates from `at_ms` or later.
+    /// Records that the state of all of the stack's objects was confirmed at or after `at_ms`. The
+    /// stored time never moves backwards.
     pub(super) fn record(&self, stack: StackId, at_ms: u64) {
         let mut stacks = self.stacks();
         let times = stacks.entry(stack).or_default();

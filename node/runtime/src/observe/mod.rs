@@ -164,9 +164,11 @@ impl Observer {
         self.request(stack, CheckMode::ReportOnly).await
     }
 
-    /// Returns the time as of which all of a stack's objects are known, in Unix milliseconds. This
-    /// is the start of this leader's last complete drift scan, or the time at which this leader saw
-    /// the stack being created.
+    /// Returns how recent the leader's knowledge of the stack's objects is, as a Unix time in
+    /// milliseconds.
+    ///
+    /// This is the start of the last complete drift scan by this leader. For a new stack, it is the
+    /// time at which this leader saw the stack being created.
     pub fn observed_ms(&self, stack: StackId) -> Option<u64> {
         self.freshness.observed_ms(stack)
     }

@@ -55,7 +55,8 @@ impl ChangeListener for NotificationSender {
 /// instance. Runs until the member shuts down.
 pub(super) async fn run(reader: Arc<DriftReader>) {
     let (instances, mut notifications) = mpsc::unbounded_channel();
-    // `listener` keeps the channel open even after every provider's watch task has ended.
+    // Hold on to this sender, so that the channel stays open even after all provider watch tasks
+    // have ended.
     let listener = Arc::new(NotificationSender {
         cluster_id: reader.env.cluster_id.clone(),
         instances,

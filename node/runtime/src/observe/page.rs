@@ -8,10 +8,11 @@ use anneal_statemachine::view::Phase;
 
 use crate::budget::PARTS_PER_TOKEN;
 
-/// Cost of a batched read, compared with [`PARTS_PER_TOKEN`] for an individual read. Batched reads
-/// are not free, because each result is still compared separately.
+/// Rate-limit cost of a drift read that the provider combines with other reads. An individual read
+/// costs [`PARTS_PER_TOKEN`]. A combined read is cheaper but not free, because each result is still
+/// compared separately.
 ///
-/// A lower cost allows more reads in flight, and
+/// Lowering this cost allows more reads in flight.
 /// [`MAX_QUEUED_READ_RESPONSES`](crate::lease::hub::MAX_QUEUED_READ_RESPONSES) must be large enough
 /// to hold all their responses.
 const BATCHED_READ_PARTS: usize = PARTS_PER_TOKEN / 10;

@@ -146,9 +146,11 @@ impl Resubmission<'_> {
         &self.selection
     }
 
-    /// Builds the index that lets the next submission skip unchanged resources. Returns
-    /// `Some(self)` if this compilation skipped any. `declared` is then incomplete, so the caller
-    /// must use [`Self::difference`] to compare it with the stored stack.
+    /// Builds the index with which the next submission can skip unchanged resources.
+    ///
+    /// Returns `Some(self)` if the current compilation also skipped resources. In that case
+    /// `declared` is incomplete, and must be compared with the stored stack through
+    /// [`Self::difference`].
     pub(super) fn record(
         &self,
         declared: &StackDeclaration,
@@ -177,8 +179,8 @@ impl Resubmission<'_> {
             let desired = stored.desired(current.id, &resource.name);
             !desired.is_some_and(|desired| is_unchanged(&desired, resource))
         });
-        // Searching from the changed resources suffices to detect cycles, because any new cycle
-        // must contain a changed resource.
+        // Compute dependency depths only for the changed resources. This still detects every new
+        // cycle, because a new cycle must include a changed resource.
         let roots: Option<Vec<_>> = set.iter().map(|it| self.selection.find(&it.name)).collect();
         let depths = roots.and_then(|roots| index.depths(&roots));
         // Sort the resources exactly as `sort_topologically` does in a full compilation, because

@@ -1,6 +1,7 @@
 use super::*;
 
-/// A fake history of changes to a group's members, during which the stack never converged.
+/// A fake record of when a group's members changed. Behaves as if the stack never converged between
+/// the changes.
 #[derive(Default)]
 struct History {
     changing: bool,

@@ -1,10 +1,12 @@
-//! Decides when the updates along a dependency chain are assigned as a chunk: a sequence that a
-//! single engine runs without contacting the leader.
+//! Decides whether to assign a chain of dependent updates as a *chunk*, which one engine runs in
+//! sequence without contacting the leader.
 //!
-//! A chunk saves two log commits per update, but all its objects must be probed if the engine is
-//! lost. Chunks are therefore used only where commits dominate the time: in long chains of fast
-//! updates. Stateful types are excluded. Some of them are probed with user-written commands or
-//! requests, which may misjudge an object whose update never started.
+//! A chunk saves two log commits per update. The drawback is that if the engine dies, every object
+//! in the chunk must be probed to learn whether it was updated. Chunks are therefore used only for
+//! long chains of fast updates, where commits take most of the time.
+//!
+//! Stateful types are excluded. Some are probed with user-written commands or requests, which may
+//! give a wrong answer if the update never started.
 
 use std::time::Duration;
 
@@ -17,8 +19,8 @@ use crate::dispatch::load::LoadKind;
 /// Minimum length at which a chain of dependent updates is assigned to an engine as one chunk. For
 /// a shorter chain, the saved log commits would amount to only milliseconds.
 const MIN_CHAIN_STEPS: usize = 8;
-/// Updates of a type are not grouped into a chunk if its provider calls take longer than this. A
-/// chunk saves two log commits per call, which is negligible for a slow call.
+/// If a type's provider calls take longer than this, its updates are assigned individually instead
+/// of as a chain. A chain saves two log commits per call, which is negligible for a slow call.
 const SLOW_CALL: Duration = Duration::from_millis(500);
 
 impl Selector {
@@ -29,8 +31,8 @@ impl Selector {
         }
     }
 
-    /// Returns the dependent updates that the same engine can run directly after `first`, as one
-    /// chunk. The chunk has at most `limit` steps, including `first`.
+    /// Returns a chain of updates that depend on `first` and can be assigned along with it, for the
+    /// same engine to run in sequence. The chain has at most `limit` steps, including `first`.
     pub(super) fn update_followers(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -38,8 +40,8 @@ impl Selector {
         candidate: &Candidate,
         limit: usize,
     ) -> Vec<WorkView> {
-        // Do not chain updates if the stack has enough ready work to fill a batch, because each log
-        // commit is then already shared by many actions.
+        // Assigning updates as a chain saves log commits. That gains little if the stack has enough
+        // ready work to fill a batch, because many actions then share each commit anyway.
         let is_narrow = ctx.machine.stack(first.stack).is_some_and(|stack| {
             stack.row.options.parallelism.is_none() && stack.counts.ready < MAX_BATCH_ITEMS as u64
         });

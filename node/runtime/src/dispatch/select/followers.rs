@@ -11,9 +11,11 @@ use crate::dispatch::candidate::Candidate;
 use crate::dispatch::load::LoadKind;
 
 impl Selector {
-    /// Returns the steps that follow `first` in the same chunk, in execution order. A chunk runs
-    /// sequentially, so provider calls are added only if they form a dependency chain. Inline
-    /// actions are added whatever the shape of the graph.
+    /// Returns the actions to assign along with `first`, for the same engine to run in order.
+    ///
+    /// Provider calls are included only if they form a dependency chain, because independent calls
+    /// could run in parallel. Inline actions, which have no external object, are included
+    /// regardless of their dependencies' shape.
     pub(super) fn followers(
         &mut self,
         ctx: &SelectionContext<'_>,

@@ -19,9 +19,10 @@ pub(super) struct TurnPolicy {
 }
 
 impl Selector {
-    /// Returns the policy's constraints on the stack's turn. `full` caches the namespaces that have
-    /// reached their concurrency limit, so that their running actions are not counted again for
-    /// each stack.
+    /// Returns the limits that the namespace's policy places on assigning this stack's work.
+    ///
+    /// `full` remembers the namespaces that are at their concurrency limit, to avoid counting their
+    /// running actions again for each stack.
     pub(super) fn turn_policy(
         &self,
         machine: &StateMachine,

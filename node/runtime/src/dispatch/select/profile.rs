@@ -10,8 +10,8 @@ use crate::dispatch::load::LoadKind;
 pub(super) struct TypeProfile {
     pub(super) load_kind: LoadKind,
     pub(super) timeout_ms: u64,
-    /// Whether dependent updates of this type may be assigned to an engine together, as a chunk.
-    /// See [`super::chain`].
+    /// Whether a chain of dependent updates of this type may be assigned at once, for one engine to
+    /// run in sequence. See [`super::chain`].
     pub(super) forms_chains: bool,
     /// Whether the type's last provider call exceeded `SLOW_CALL`. If so, its updates are assigned
     /// individually instead of in chunks.

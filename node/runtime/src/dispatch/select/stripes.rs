@@ -1,9 +1,11 @@
-//! Mixes the resource types of a large stack, so that their services work at the same time.
+//! Interleaves the resource types of a large stack, so that all cloud services are used in
+//! parallel.
 //!
-//! Ready work is sorted by id, which tends to group resources by type. A single cursor would fill
-//! every slot with networks, which then queue for one service while the volume service is idle. The
-//! stack's turns therefore alternate between cursors that are spread evenly over its ready work.
-//! Every turn wraps around, so a cursor affects only the order of the work.
+//! Ready work is sorted by id, which tends to group it by type. Taken in that order, networks could
+//! fill every engine slot while the volume service sits idle. The selector therefore keeps several
+//! cursors, spread evenly over the ready work, and uses them in rotation.
+//!
+//! Each scan wraps around at the end, so cursors change the order of the work but never skip any.
 
 use std::collections::VecDeque;
 
@@ -13,21 +15,21 @@ use anneal_statemachine::view::Work;
 use super::{SelectionContext, Selector, is_small};
 use crate::dispatch::load::LoadKind;
 
-/// Number of cursors that are spread evenly over a stack's ready work. That work tends to be
-/// grouped by resource type, so a cursor lands in each type that makes up at least `1 / STRIPES` of
-/// the work.
+/// Number of positions from which a stack's ready work is taken in rotation.
+///
+/// The positions are evenly spaced, and the work tends to be grouped by resource type. Any type
+/// with at least `1 / STRIPES` of the work thus gets a position.
 const STRIPES: usize = 8;
 /// Maximum number of ready work items scanned to choose a stack's cursor positions. The scan holds
 /// the state lock.
 const MAX_STRIPED_ITEMS: usize = 65_536;
 
-/// The inactive cursors into a stack's ready work. Each turn of the stack starts at the next
-/// cursor, so that different resource types make progress at the same time.
+/// Saved positions in a stack's list of ready work, besides the position in use. The selector
+/// rotates through them, so that different resource types make progress at the same time.
 pub(super) struct Stripes {
     cursors: VecDeque<Work>,
-    /// Number of work items left to select before the cursor positions are recomputed. Computing
-    /// them scans `n` items, so this starts at `n`, which amortizes the scan to a constant cost per
-    /// selected item.
+    /// Number of work items to select before the cursors are recomputed. Starts at the number of
+    /// items scanned to compute them, so that the scan has a constant amortized cost per item.
     remaining: usize,
 }
 
@@ -40,8 +42,8 @@ impl Selector {
         stack: StackId,
         selected: usize,
     ) {
-        // If the turn selected nothing, keep the cursor, so that the next turn continues the
-        // search.
+        // If no work was selected, do not rotate the cursors. The stack's next turn then continues
+        // searching from the same position.
         let Some(&cursor) = self.cursors.get(&stack).filter(|_| selected > 0) else {
             return;
         };

@@ -22,8 +22,8 @@ pub(super) struct ComputedConfig {
     /// The provider configuration with which the object was last applied. Set only for an update,
     /// or for the probe after an interrupted update.
     applied: Option<ProviderConfig>,
-    /// An extra attribute to store with the object, which records the address that the provider was
-    /// configured to call.
+    /// The address that the provider was configured to call, encoded as an attribute to store with
+    /// the object.
     location: Option<Value>,
 }
 
@@ -33,11 +33,14 @@ impl ProviderRequest {
         self.computed.is_some()
     }
 
-    /// Loads the provider configuration `declared`. A configuration that reads other resources or
-    /// data sources is only saved here, and [`Self::configure`] evaluates it later.
+    /// Loads the provider configuration `declared` into the request. If the provider cannot be
+    /// called, returns the result to report instead.
     ///
-    /// Set `is_previous` if `declared` is the old configuration, from before the provider's
-    /// location changed. Returns the result to report if the provider cannot be called.
+    /// A configuration that references other resources or data sources is evaluated later, by
+    /// [`Self::configure`].
+    ///
+    /// Set `is_previous` if the provider's location has changed and `declared` is the old
+    /// configuration.
     pub(super) fn load_config(
         &mut self,
         rows: &Rows<'_>,
@@ -85,8 +88,10 @@ impl ProviderRequest {
         Ok(applied.and_then(|it| ProviderConfig::of(&it.body).ok()?))
     }
 
-    /// Evaluates a computed provider configuration, and stores the result in `ctx`. Returns the
-    /// action's result instead of the request if the provider must not be called.
+    /// Evaluates a provider configuration that references other resources or data sources, and
+    /// stores it in `ctx`.
+    ///
+    /// If the provider must not be called, returns `Err` with the result to report for the action.
     pub(crate) async fn configure(
         mut self,
         (env, replica): (&ProviderEnv, &Replica),
@@ -119,9 +124,9 @@ impl ProviderRequest {
         };
         match resolved {
             Ok((resolved, location)) => {
-                // For a managed object, store the address that the provider calls, so that a later
-                // change of location can be detected. Data sources and `external_id` objects are
-                // only read, and always use the current address.
+                // Store the provider's address with the object, to detect later if the address
+                // changes. Skip this for data sources and `external_id` objects, which are always
+                // read at the current address.
                 let is_managed = !is_data_source && self.external_id.is_none();
                 if let Some(computed) = self.computed.as_mut().filter(|_| is_managed) {
                     computed.location = location.into_attribute();
@@ -134,8 +139,9 @@ impl ProviderRequest {
         }
     }
 
-    /// Prepares the provider configuration for this action. Returns `None` if the action is an
-    /// update and the new configuration points away from the location where the object exists.
+    /// Prepares the provider configuration for this action. Returns `None` if an update cannot
+    /// proceed, because the new configuration points to a different location than that of the
+    /// existing object.
     fn prepare_config(
         &mut self,
         replica: &Replica,
@@ -180,9 +186,9 @@ impl ProviderRequest {
         if assignment.action == Action::Update {
             return Ok(None);
         }
-        // This is a probe after an interrupted update that changed the provider's location. Read
-        // the old location, and discard the update's inputs: the object found there cannot be the
-        // update's result.
+        // This probe follows an interrupted update that pointed the provider at a new location. The
+        // object is still at the old location, so read it there. Discard the update's inputs, so
+        // that the object is not mistaken for the update's result.
         let prepared = existing.prepare(applied)?;
         self.discard_target();
         Ok(Some(prepared))

@@ -23,8 +23,8 @@ impl ProviderRequest {
         action == Action::Update && self.external_id.is_none() && !self.snapshot.ignored.is_empty()
     }
 
-    /// Resets the paths listed in `ignore_changes` to their last applied values, for an update or
-    /// the probe of a lost update.
+    /// Applies `ignore_changes` by resetting the ignored paths in `properties` to their last
+    /// applied values. Affects only an update, or the probe that follows an interrupted update.
     pub(super) fn keep_applied_values(&self, properties: &mut Values) {
         let assignment = &self.snapshot.assignment;
         if self.ignores_changes(assignment.lost_action.unwrap_or(assignment.action))
@@ -34,9 +34,11 @@ impl ProviderRequest {
         }
     }
 
-    /// Completes an update without calling the provider, if `ignore_changes` decides the outcome.
-    /// The result is a success if only ignored values changed, and a failure if an ignored secret
-    /// would no longer be masked. Returns `None` if the provider must be called.
+    /// Returns the result of an update if `ignore_changes` makes the provider call unnecessary, or
+    /// `None` if the provider must be called.
+    ///
+    /// The update succeeds at once if only ignored values changed. It fails if an ignored path
+    /// keeps a secret that the new definition would no longer mask.
     pub(super) fn finish_ignored_update(
         &self,
         rows: &Rows<'_>,
@@ -67,9 +69,10 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns the JSON pointer of a secret that the update would expose, if any. `ignore_changes`
-    /// keeps the old value, but masking follows the new definition. An old secret is therefore
-    /// exposed if its path is ignored and missing from the new `sensitive` paths.
+    /// Returns the JSON pointer of a secret that the update would expose, if any.
+    ///
+    /// This happens when a path in `ignore_changes` held a secret, and the new definition no longer
+    /// lists the path as `sensitive`. The old value would be kept, but no longer masked.
     fn exposed_secret(&self, applied_body: &[u8], sensitive: &[String]) -> Option<String> {
         let no_values = ResolvedValues::default();
         let applied = self.evaluator.evaluate_partial(applied_body, &no_values);

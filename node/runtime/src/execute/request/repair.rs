@@ -18,8 +18,8 @@ use super::ProviderRequest;
 use crate::execute::call::{ProviderResponse, wait_for_abort};
 
 impl ProviderRequest {
-    /// Returns whether `response` requests a replacement that is caused by drift. Drift is assumed
-    /// if the difference between the last applied and the desired properties would not force a
+    /// Returns whether `response` asks for a replacement because the object has drifted. Drift is
+    /// taken to be the cause if the changes to the declared properties alone would not force a
     /// replacement.
     pub(crate) async fn is_replaced_for_drift(
         &self,
@@ -32,17 +32,18 @@ impl ProviderRequest {
         if because.is_empty() || !because.iter().all(|path| self.is_unchanged_property(path)) {
             return false;
         }
-        // The provider blames only unchanged properties, which suggests drift. An edit to another
-        // property could still be the cause, so confirm with a plan, which ignores drift. If
-        // planning fails, assume drift, because asking the operator for approval is the safe
-        // choice.
+        // The properties that force the replacement are all unchanged in the template, which
+        // suggests drift. An edit to another property could still be the cause. To find out,
+        // request a plan from the stored state, which has no drift.
+        //
+        // If planning fails, assume drift. That is the safe choice, because the operator is then
+        // asked for approval.
         let declared = self.declared_replacement(ctx).await;
         !because.iter().any(|path| declared.contains(path))
     }
 
-    /// Returns whether the replacement that `response` requests is caused by an edit of the
-    /// resource's definition, and would be needed even without drift. This is only checked while
-    /// the stack has unrepaired drift. Otherwise, the result is `false`.
+    /// Returns whether an edit to the resource's definition would force the replacement in
+    /// `response`, even without drift. Always returns `false` if the stack has no unrepaired drift.
     pub(crate) async fn is_replaced_for_edit(
         &self,
         replica: &Replica,

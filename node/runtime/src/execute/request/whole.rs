@@ -1,10 +1,9 @@
-//! Finds the full software config for a deployment whose `config` property evaluated to only the
-//! config's text.
+//! Looks up the software config of a deployment whose `config` property holds only the config's id.
 //!
-//! If the property is a `get_resource` within the same template, the compiler passes the full
-//! config. If the config arrives through a parameter or an output of a nested template, only its
-//! reference id (the value of `get_resource`) is available. The engine then searches the
-//! deployment's dependencies for the resource with that id.
+//! The provider needs the full config. The compiler supplies it if the property is a `get_resource`
+//! within the same template. A parameter or a nested template's output passes on only the reference
+//! id, which is the config's text. The engine then searches the deployment's dependencies for the
+//! resource with that id.
 
 use std::collections::BTreeSet;
 
@@ -21,17 +20,17 @@ use super::{PreparedAction, ProviderRequest};
 use crate::execute::outcome;
 use crate::execute::preflight::ChunkProgress;
 
-/// A dependency that may be the deployment's software config, as `(resource name, instance)`. The
-/// instance is `None` if an earlier step of the current chunk creates the dependency.
+/// A resource that may be the software config that a deployment refers to, as `(name, instance)`.
+/// The instance is `None` if the resource is created by an earlier action of the same chunk (a
+/// sequence of actions assigned together).
 type Candidate = (Text, Option<InstanceId>);
 
 impl ProviderRequest {
-    /// Handles a property that holds only another resource's id (from `get_resource`), although the
-    /// provider needs an attribute of that resource. An example is a software deployment's
-    /// `config`.
-    ///
-    /// Finds the resource, and passes its attribute to the provider as an extra property named
+    /// Adds an attribute of a referenced resource to the request, as an extra property named
     /// `PROPERTY.ATTRIBUTE`.
+    ///
+    /// Needed when a property holds only the resource's id (from `get_resource`), but the provider
+    /// needs more. For example, a software deployment's `config` may hold only the config's id.
     pub(crate) fn with_whole_value(
         mut self: Box<Self>,
         replica: &Replica,
@@ -69,9 +68,8 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns the direct and indirect dependencies whose type has `attribute`. The search visits
-    /// only resources without an external object, such as the nested stacks that pass a value
-    /// along.
+    /// Returns the resource's direct and indirect dependencies that have `attribute`. Follows only
+    /// resources without an external object, such as a nested stack that forwards a value.
     fn candidates(&self, machine: &StateMachine, attribute: &str) -> Vec<Candidate> {
         let mut to_visit = machine.requires(self.snapshot.assignment.resource).to_vec();
         let mut seen: BTreeSet<_> = to_visit.iter().copied().collect();

@@ -11,8 +11,9 @@ use super::{CheckRequester, DriftCoordinator};
 use crate::observe::CheckMode;
 
 impl DriftCoordinator {
-    /// Starts the check requested by the entry at log index `begun`, unless that check is already
-    /// running. A new leader restarts unfinished checks.
+    /// Starts a drift check that was requested through the Raft log, unless the check is already
+    /// running. `begun` is the log index of the request. A new leader also calls this for each
+    /// unfinished check.
     pub(super) fn begin_persistent_check(&mut self, stack: StackId, begun: u64) {
         let mut checks = self.checks.values();
         if !checks

@@ -1,12 +1,13 @@
-//! Commits vanished objects in batches.
+//! Commits reports of missing objects in batches, so that a mass disappearance is noticed before
+//! any repair starts.
 //!
-//! If many objects vanish at once, the state machine waits for approval before recreating them.
-//! However, it can only count the disappearances that have been committed. If each were committed
-//! as soon as it is read, the first few objects would be recreated before the threshold is reached.
+//! If many objects vanish, the state machine requires approval to recreate them. It counts only
+//! committed reports. If reports were committed one by one, the first objects would be recreated
+//! before the count reached the threshold.
 //!
-//! A check therefore collects its vanished objects until it ends. A background read that finds an
-//! object missing first starts a *survey*: a small check of the object's *peers*, the objects of
-//! the same type family in its stack.
+//! A drift check therefore holds these reports until it ends. If a background read finds an object
+//! missing, a *survey* starts. A survey is a small check of the object's *peers*: objects in the
+//! same stack with the same type prefix.
 
 use std::time::Instant;
 
@@ -19,23 +20,25 @@ use super::{CheckRequester, DriftCoordinator, PendingRead};
 use crate::observe::CheckMode;
 use crate::observe::page::ReadPage;
 
-/// A drift check normally commits all missing objects together when it ends. Once this many have
-/// accumulated, they are committed early, to bound the size of the log entry.
+/// Maximum number of missing objects that a drift check collects before committing them. Bounds the
+/// size of the log entry. Below this limit, they are committed together when the check ends.
 const MAX_BATCH_ITEMS: usize = 1_000;
 /// Minimum number of similar objects to read after an object is found missing. Must be well above
 /// five, because the state machine requires approval for the repair once five objects are missing.
 const MIN_PEER_READS: usize = 20;
-/// After an object is found missing, one more similar object is read per this many resources in the
-/// stack. In a large stack, repairs need approval once 1 in 1,000 resources is missing, so the
-/// sample must grow with the stack to reach that threshold.
+/// Scales the sample of similar objects that is read after an object is found missing: one extra
+/// read per this many resources in the stack.
+///
+/// In a large stack, repairs need approval once 1 in 1,000 resources is missing. The sample must be
+/// large enough to find that many.
 const RESOURCES_PER_PEER_READ: usize = 500;
 
-/// A drift check that starts when an object is found missing, and samples other objects with the
-/// same type prefix. If many are missing too, the cause may be wrong provider credentials instead
-/// of real deletions.
+/// A small drift check that starts when an object is found missing, to learn whether similar
+/// objects are missing too. A mass disappearance may be caused by wrong provider credentials
+/// instead of real deletions.
 pub(super) struct PeerSurvey {
-    /// The type name prefix, such as `OS` or `aws`, of the missing object. Only objects with the
-    /// same prefix are read.
+    /// The type name prefix, such as `OS` or `aws`, of the object whose disappearance started this
+    /// survey. The survey reads only objects with the same prefix.
     family: Text,
     remaining_reads: usize,
 }
@@ -44,11 +47,11 @@ fn family(type_name: &str) -> &str {
     type_name.split([':', '_', '.']).next().unwrap_or(type_name)
 }
 
-/// Returns the prefix of the instance's type name, such as `OS` or `aws`, or `None` if its
-/// disappearance is not counted.
+/// Returns the instance's type name prefix, such as `OS` or `aws`, if its loss would count towards
+/// a mass disappearance. After a mass disappearance, repairs need approval.
 ///
-/// Repairs need approval once too many objects have disappeared. That count excludes stateless
-/// local objects, such as files and processes, and objects that are already known to be missing.
+/// Returns `None` for stateless local objects, such as files and processes, and for objects that
+/// are already known to be missing.
 fn counted_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> {
     let row = machine.instance(instance)?.row;
     let is_disposable = row.traits.host_bound && !machine.is_stateful(instance);
@@ -58,8 +61,10 @@ fn counted_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> 
 }
 
 impl DriftCoordinator {
-    /// Queues the drift that `read` found for the Raft log. A missing object is instead added to a
-    /// drift check, which commits all missing objects together.
+    /// Queues the drift that `read` found, to be committed to the Raft log.
+    ///
+    /// A missing object is held back until its drift check ends, so that all missing objects are
+    /// committed together. A check is started if `read` does not belong to one.
     pub(super) fn queue_difference(&mut self, read: &PendingRead, item: ObserveItem) {
         let family = match item.observation {
             DriftObservation::Vanished => self.replica.read(|it| counted_family(it, item.instance)),
@@ -91,17 +96,20 @@ impl DriftCoordinator {
             remaining_reads: MIN_PEER_READS + size / RESOURCES_PER_PEER_READ,
         };
         self.begin_check(stack, CheckMode::Commit, CheckRequester::Peers(survey));
-        // Expire the deadline now, so that this check skips objects for which no engine is
-        // available. Waiting would delay the repair of the missing object.
+        // Do not let this check wait for an engine, because that would delay the repair of the
+        // missing object. With an expired deadline, the check skips objects that no engine can read
+        // now.
         if let Some(check) = self.checks.get_mut(&self.last_check) {
             check.engine_deadline = Instant::now();
         }
         self.last_check
     }
 
-    /// If the check `id` samples objects similar to a missing object, restricts `page` to that
-    /// sample: the same type prefix, not yet found missing, and within the remaining number of
-    /// reads.
+    /// Filters `page` for a survey, the drift check that starts when an object is found missing.
+    /// Does nothing if the check `id` is not a survey.
+    ///
+    /// Keeps objects that have the missing object's type prefix and are not known to be missing, up
+    /// to the survey's limit on reads.
     pub(super) fn narrow_to_peers(&mut self, id: u64, page: &mut ReadPage) {
         let Some(check) = self.checks.get_mut(&id) else {
             return;
@@ -118,9 +126,9 @@ impl DriftCoordinator {
         page.targets.truncate(survey.remaining_reads);
         survey.remaining_reads -= page.targets.len();
         page.ended |= survey.remaining_reads == 0;
-        // If a background read of a sampled object is already in flight, attach that read to this
-        // check instead of starting another. Waiting for all background reads to finish could take
-        // forever if reads are slow.
+        // Some sampled objects may already have a background read in flight. Count such a read
+        // towards this check instead of starting another. Waiting until no read is in flight could
+        // take forever if reads are slow.
         page.targets.retain(|target| {
             let Some(read) = self.pending.get_mut(&target.instance) else {
                 return true;

@@ -57,8 +57,8 @@ impl Model {
     }
 
     fn group(&self) -> Value {
-        // Remove members 3 to 61, so that even a small group spans two of the compiler's 64-member
-        // blocks.
+        // The compiler handles group members in blocks of 64. Skip indices 3 to 61, so that even a
+        // small group spans two blocks.
         let mut removed: Vec<Value> = (3..62).map(Value::from).collect();
         removed.push(self.pick("removed", json!([3, 1, 63, 64])));
         let batch = self.pick(

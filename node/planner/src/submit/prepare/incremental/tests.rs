@@ -97,7 +97,8 @@ impl Stack {
         self.compare(|compiler, store| compiler.prepare(&received, store))
     }
 
-    /// Resizes the group `scaling` as a signal does.
+    /// Simulates a scaling signal that changes the size of the group named `scaling` by `by`
+    /// members.
     fn scale(&mut self, by: i64) -> Prepared {
         let header = self.header(v1::Verb::Unspecified);
         self.compare(|compiler, store| {
@@ -240,7 +241,8 @@ fn resize_compiles_and_compares_a_single_block() {
     assert_eq!(stack.apply(|it| update(it, 701)), Some((2, 0)));
     assert!(stack.rows_read < block, "{}", stack.rows_read);
 
-    // A patch also reads the stored source, which costs a page of rows for each of the two groups.
+    // Allow two extra pages of reads for a patch. A patch loads the stored source, which reads one
+    // page for each of the two groups.
     let patch = json!({ "parameters": { "count": 702 } }).to_string();
     let patched = stack.apply(|it| it.submit(v1::Verb::Patch, patch, &model));
     assert_eq!(patched, Some((2, 0)));

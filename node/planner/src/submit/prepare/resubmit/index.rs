@@ -1,4 +1,5 @@
-//! The summary of a compiled template that the leader keeps between submissions.
+//! A compact index of a stack's last compiled template. The leader compares the next submission
+//! with this index to find the resources that need no recompilation.
 
 use std::hash::RandomState;
 

@@ -139,9 +139,9 @@ impl<'a> Selection<'a> {
             column: it.column,
         });
         for position in positions.chain(self.pinned.take()) {
-            // Pin the resource that contains `position`, so that it is always recompiled. If
-            // `position` is exactly at a resource's key, also pin the preceding resource, because
-            // an empty value can have the position of the next key.
+            // Mark the resource at source `position` so that later submissions always recompile it.
+            // If `position` is exactly at a resource's key, mark the preceding resource too: the
+            // parser can report an empty value at the position of the next key.
             let entries = &self.layout.entries;
             let start = entries.partition_point(|it| it.position < position);
             let end = entries.partition_point(|it| it.position <= position);
@@ -164,8 +164,9 @@ impl<'a> Selection<'a> {
         for (at, entry) in entries.iter().enumerate() {
             let (hash, type_id) = if let Some(before) = self.reused[at] {
                 for needed in previous.dependencies(before as usize) {
-                    // Skipping this resource is valid only if each of its dependencies still exists
-                    // and has the same type. Otherwise, return `None` to force a full compilation.
+                    // This resource was not recompiled, because its source is unchanged. That is
+                    // valid only if all its dependencies still exist with the same types.
+                    // Otherwise, return `None` to force a full compilation.
                     let successor = self.successors[*needed as usize]?;
                     if let Some(compiled) = by_entry[successor as usize]
                         && type_name(compiled) != previous.type_name(*needed as usize)

@@ -120,7 +120,8 @@ fn incremental_and_full_compilation_agree_over_random_edits() {
             total.fetch_add(1, Ordering::Relaxed);
             match mode {
                 0 => {}
-                // Another leader commits a different change after the preview.
+                // Simulate another leader committing a different change after the preview, without
+                // updating this compiler's caches.
                 1 => {
                     edited.set("r30", holding(json!("other")));
                     stack.commit(
