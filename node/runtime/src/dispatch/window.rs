@@ -14,7 +14,8 @@ use std::time::{Duration, Instant};
 /// sequence of actions that is assigned as a unit. The window also drops to this size to measure
 /// the round-trip time without queueing.
 const MIN_SIZE: u32 = 64;
-/// Maximum window size, enough for the longest expected RTT of a few hundred milliseconds.
+/// Maximum number of inline actions allowed in flight on an engine. Enough to keep the engine busy
+/// at the longest expected round-trip time, a few hundred milliseconds.
 const MAX_SIZE: u32 = 1_024;
 /// Target queueing delay. Long enough to keep the engine busy, but short because it also delays
 /// other stacks.

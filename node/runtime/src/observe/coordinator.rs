@@ -312,7 +312,6 @@ impl DriftCoordinator {
         })
     }
 
-
     // Read requests
 
     /// Sends read requests to engines. Returns the targets for which no request could be sent, each
