@@ -21,7 +21,8 @@ pub use unify::unify;
 pub fn convert(value: &Value, target: &Type) -> Result<Value, Error> {
     let converted = check::check(value.ty(), target).and_then(|()| apply(value, target));
     converted.map_err(|mut error| {
-        // Truncate the error's path at the first marked value, because its keys are secret too.
+        // The error's path could reveal the keys of a sensitive map. Cut the path off at the first
+        // value that has a mark.
         let mut part = Some(value);
         let visible = error.path.0.iter().take_while(|step| {
             let is_marked = part.is_some_and(|part| !part.marks().is_empty());
@@ -93,8 +94,8 @@ fn to_object(
     let mut converted = Entries::new();
     for (name, ty) in attributes.iter() {
         let attribute = match value.get(name) {
-            // The source is a map. The earlier type check did not verify that its elements fit the
-            // optional attributes, so call `convert`, which checks the type, instead of `apply_at`.
+            // When converting a map to an object, the initial type check does not cover optional
+            // attributes. `apply_at` assumes that the type was checked, so call `convert` instead.
             Some(present) if value.ty().is_collection() => {
                 convert(present, ty).map_err(|error| error.within(Step::Key(name.clone())))?
             }
@@ -134,10 +135,12 @@ fn to_collection(value: &Value, target: &Type) -> Result<Value, Error> {
     })
 }
 
-/// Converts the chosen arm of a conditional to `unified`, the result of [`unify()`] for both arms.
+/// Converts the chosen arm of `c ? a : b` to `unified`, the common type that [`unify()`] returned
+/// for both arms. `other` is the type of the other arm.
 ///
-/// If the `other` arm is a list or map without an element type, such as `tomap({})`, OpenTofu does
-/// not convert the members of a chosen tuple or object, so they must already have the same type.
+/// OpenTofu has a special case if `other` is a list or map with no element type, such as
+/// `tomap({})`. The elements of `chosen` are then not converted, so this function fails unless they
+/// all have the same type.
 pub fn convert_arm(chosen: &Value, other: &Type, unified: &Type) -> Result<Value, Error> {
     let is_untyped = |ty: &Type| ty.element().is_some_and(Type::is_dynamic);
     if is_untyped(other) && is_untyped(unified) && !matches!(other, Type::Set(_)) {

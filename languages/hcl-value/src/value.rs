@@ -364,8 +364,9 @@ impl Value {
         }
     }
 
-    /// Returns the number of parts, counting shared parts repeatedly and long strings as several
-    /// parts. The size estimates the steps of a traversal. Takes constant time.
+    /// Estimates the work needed to traverse the value, as the number of nested values. A shared
+    /// value counts once per occurrence, and a long string counts as several values. Takes constant
+    /// time.
     pub fn size(&self) -> usize {
         self.node.size as usize
     }

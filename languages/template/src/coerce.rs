@@ -44,7 +44,8 @@ impl PathStep {
 #[derive(Default)]
 pub(crate) struct Coercer {
     pub(crate) violations: Vec<SchemaViolation>,
-    /// Whether a number lost its fraction, because the schema requires an integer.
+    /// Whether a fractional number was truncated, such as 1.5 to 1, because the schema requires an
+    /// integer.
     pub(crate) has_truncated: bool,
     path: Vec<PathStep>,
 }

@@ -64,7 +64,8 @@ pub fn compile_update(
     compile_with_blocks(input, deployed, &mut Blocks::default())
 }
 
-/// Compiles all resources except those that `blocks` skips.
+/// Compiles a template, possibly incrementally. `blocks` decides which nested templates and group
+/// members are unchanged, and those are left out of the result.
 fn compile_with_blocks(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
@@ -103,8 +104,8 @@ fn compile_into(
     collector: &mut Collector,
 ) -> Option<Compiled> {
     let source = collector.source(input.template.name);
-    // Raise the step limit by a step per byte of the template. That is enough to parse the
-    // template, which has fewer nodes than bytes.
+    // Extend the work budget to cover parsing the template. One step per byte is enough, because a
+    // document has fewer syntax nodes than bytes.
     budget::credit(input.template.text.len() as u64);
     let tree = read(input.template.text, source, input.limits, collector);
     let errors_before = collector.errors();
@@ -188,14 +189,15 @@ fn compile_into(
                 readers,
                 blocks,
             );
-            // A reference to a missing group member is an error only in a resource. In an output it
-            // evaluates to null.
+            // Keep only the missing group members that a resource references, because only those
+            // are errors. In an output, such a reference evaluates to null.
             budget::spend(missing.len() * expanded.resources.len() / KEYS_PER_STEP).ok()?;
             missing.retain(|missing| is_member_referenced(&expanded.resources, missing));
             missing
         }
         Some(target) => {
-            // When inspecting a nested template, references to missing members evaluate to null.
+            // This compilation only inspects a nested template or group. Report no missing group
+            // members; references to them evaluate to null.
             join(
                 &mut expanded.resources,
                 &expanded.composites,
@@ -253,8 +255,8 @@ fn compile_into(
     if !rules.is_empty() {
         match implicit::add(&mut resources, &rules, input.limits) {
             Ok(0) => blocks.record_implicit(&resources, &rules),
-            // Some implicit dependencies were omitted. Choosing which to omit requires the whole
-            // dependency graph, so no block may be skipped.
+            // Some implicit dependencies were dropped because they would form cycles. Finding those
+            // cycles requires the whole dependency graph, so disable incremental compilation.
             Ok(_) => blocks.reject_all(),
             Err(exceeded) => {
                 let position = positions[exceeded.resource];
@@ -429,8 +431,8 @@ pub(crate) struct TemplateCompiler<'x, 't, 'a> {
 }
 
 impl<'t, 'a> TemplateCompiler<'_, 't, 'a> {
-    /// Adds the resources in source order and returns the outputs. The parameters and files used by
-    /// the outputs are recorded in `uses`.
+    /// Compiles the template. Adds its resources to `expanded`, and returns its outputs. Records
+    /// the parameters and files that the outputs need in `uses`.
     pub(crate) fn compile(
         &self,
         compiler: &mut ResourceCompiler<'a, '_>,

@@ -40,13 +40,14 @@ const IGNORED_SECTIONS: &[(&str, &str)] = &[
 pub(crate) struct Environment {
     pub(crate) parameters: BTreeMap<String, SuppliedValue>,
     pub(crate) defaults: BTreeMap<String, SuppliedValue>,
-    /// The names in the first `parameters` section that is not empty.
+    /// The parameter names from the first environment that sets any. Heat rejects undeclared
+    /// parameters in that environment, but not in later environments (see `remove_undeclared`).
     first_names: BTreeSet<String>,
     /// Values from earlier environments that must be merged with later values instead of being
     /// overwritten.
     earlier: Vec<EarlierValue>,
-    /// The merge strategy of each parameter, fixed by the first environment that sets the
-    /// parameter.
+    /// How each parameter's values from several environments are combined, for example by
+    /// overwriting or merging. The first environment that sets a parameter determines its strategy.
     strategies: BTreeMap<String, MergeStrategy>,
     pub(crate) registry: Registry,
     /// Unevaluated provider declarations. Their functions are evaluated once the parameters are
@@ -54,7 +55,8 @@ pub(crate) struct Environment {
     pub(crate) providers: BTreeMap<String, Json>,
 }
 
-/// A value from an earlier environment that is still to be merged with a later value.
+/// A parameter value from an earlier environment file that a later file also sets. The value is
+/// saved here because the parameter's merge strategy combines both values.
 #[derive(Debug)]
 struct EarlierValue {
     is_default: bool,
@@ -148,9 +150,11 @@ impl Environment {
         }
     }
 
-    /// Removes the values of undeclared parameters with a warning, in the cases where Heat ignores
-    /// them. Heat rejects unknown names only among the explicitly passed values or, if none were
-    /// passed, in the first environment. Those values are kept, so that they cause an error later.
+    /// Drops values for undeclared parameters, with a warning, wherever Heat would ignore them.
+    ///
+    /// Heat rejects an undeclared parameter in only one source: the explicitly passed values or, if
+    /// there are none, the first environment. Values from that source are kept, so that they cause
+    /// an error later.
     pub(crate) fn remove_undeclared(
         &mut self,
         declared: &[Declaration],
@@ -186,7 +190,8 @@ impl Environment {
 
     /// Merges the values of the declared parameters according to their types and merge strategies.
     pub(crate) fn merge_values(&mut self, declared: &[Declaration], collector: &mut Collector) {
-        // Iterate in reverse, so that each value is prepended to the result merged so far.
+        // The target already holds the value from the last environment. Go backwards through the
+        // earlier environments, and merge each value in front of the result so far.
         for earlier in std::mem::take(&mut self.earlier).into_iter().rev() {
             let name = &earlier.parameter;
             let Some(declared) = declared.iter().find(|declared| declared.name == *name) else {

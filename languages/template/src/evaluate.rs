@@ -13,9 +13,9 @@ use crate::function::{self, Function};
 /// Runs an evaluation and charges its work to the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
     budget::metered(&Limits::default(), || {
-        // Raise the step limit for each top-level evaluation, because a preview evaluates all
-        // definitions of a stack under a single budget. Evaluations that a `Lookup` starts from
-        // within another evaluation do not raise the limit.
+        // A preview evaluates every resource of a stack under one work budget, so each resource
+        // must extend the budget. Extend it only at depth 1. Deeper evaluations are started by a
+        // `Lookup`, and count towards the outer resource.
         if budget::depth() == 1 {
             budget::credit_resource();
         }
@@ -55,7 +55,8 @@ pub fn evaluate_partial(
     })
 }
 
-/// Evaluates an output, and lists the unknown values instead of failing.
+/// Evaluates a compiled output. An attribute that is not known yet is not an error: the result
+/// lists the parts that are unknown.
 pub fn evaluate_output(body: &[u8], lookup: &dyn Lookup) -> Result<EvaluatedOutput, EvaluateError> {
     evaluate_value(body::decode_output(body, function::resolve)?, lookup)
 }
@@ -150,8 +151,9 @@ impl<'a> Evaluation<'a> {
         }
     }
 
-    /// Charges a function result against the size limit. A short template can reference a large
-    /// attribute thousands of times.
+    /// Adds the size of a function's result to the running total, and fails if a limit is exceeded.
+    /// Without the limit, a short template could exhaust memory by referencing a large attribute
+    /// thousands of times.
     fn charge_result(&mut self, value: &Value) -> Result<(), EvaluateError> {
         function::check_depth(value, &self.limits).map_err(|message| EvaluateError::Value {
             path: self.path.clone(),

@@ -85,7 +85,8 @@ fn files_in(
         }
     }
     collector.finish()?;
-    // If a file is used both ways at the same position, list the template use first.
+    // Sort by source position. A single reference can count both as a nested template and as a
+    // `get_file`. In that case, the template entry comes first.
     found.sort_by_key(|file| (file.line, file.column, file.path.clone(), !file.is_template));
     Ok(found)
 }
@@ -165,8 +166,8 @@ pub(crate) fn find<'f>(
     path: &str,
 ) -> Option<(&'f String, &'f Arc<[u8]>)> {
     let found = files.get_key_value(&resolve_path(folder, path));
-    // Fall back to `path` as written, because the client may already have resolved it against the
-    // folder.
+    // The client may already have prefixed `path` with the including document's directory, so also
+    // try `path` unchanged.
     found.or_else(|| files.get_key_value(path))
 }
 

@@ -118,8 +118,9 @@ fn version_date(value: NodeRef<'_>, reporter: &mut Reporter<'_>) -> Option<&'sta
     up_to.rfind(|known| known.starts_with(|c: char| c.is_ascii_digit()))
 }
 
-/// Serializes all sections except `resources` as normalized JSON. See [`write_json`] for `written`.
-/// If `outputs` is set, that JSON replaces the `outputs` section.
+/// Serializes all template sections except `resources` as normalized JSON. `written` lists the
+/// nodes that need special serialization; see [`write_json`]. If `outputs` is set, that JSON
+/// replaces the `outputs` section.
 pub(crate) fn normal_form(root: NodeRef<'_>, written: &[u32], outputs: Option<&str>) -> String {
     let mut out = String::from("{");
     let mut put = |name: &str, write: &mut dyn FnMut(&mut String)| {

@@ -196,9 +196,11 @@ pub(crate) fn is_empty(node: NodeRef<'_>) -> bool {
 
 /// Writes a node as JSON.
 ///
-/// `written` is a sorted list of node indices. A listed scalar is written as its source text
-/// instead of its YAML value. A listed list or map is the argument of `list_concat_unique`, and
-/// gets the leading null that distinguishes it from calls stored by early releases.
+/// `written` holds the sorted indices of the nodes that need special treatment. A scalar in that
+/// list is written as its source text, such as `"0644"` instead of 420.
+///
+/// A list or map in `written` is the argument of `list_concat_unique`, and gets a leading null. The
+/// null selects the function's current behaviour, as opposed to that of early releases.
 pub(crate) fn write_json(node: NodeRef<'_>, written: &[u32], out: &mut String) {
     let is_written = || written.binary_search(&node.index()).is_ok();
     match node.kind() {

@@ -31,9 +31,11 @@ impl SourceLocator {
         }
     }
 
-    /// Returns the position of the value at `path`, or of its closest ancestor in the source. A
-    /// value produced by a function is located at the call. Returns `None` if fewer than `needed`
-    /// leading steps exist.
+    /// Returns the source position of the value at `path`.
+    ///
+    /// If only a prefix of `path` exists in the source, returns the position of that prefix. For
+    /// example, a path into a function's result yields the position of the call. Returns `None` if
+    /// the prefix is shorter than `needed` steps.
     pub fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position> {
         let mut node = self.tree.as_ref()?.root();
         for (taken, step) in path.iter().enumerate() {

@@ -27,12 +27,13 @@ pub(crate) struct Misread {
     written: String,
     /// A description of the YAML value, for messages.
     read_as: String,
-    /// Determines where this scalar causes a warning: wherever this type or a stricter type is
-    /// expected.
+    /// The most lenient expected type for which this scalar causes a warning. `Text` warns only
+    /// where a string is expected, whereas `Anything` warns everywhere.
     surprises: ExpectedType,
 }
 
-/// Maximum number of misread scalars reported for a value.
+/// Maximum number of warnings, per value, about unquoted scalars that YAML interprets unexpectedly,
+/// such as `0644` or `NO`.
 const MAX_REPORTED: usize = 1000;
 
 impl Misread {
@@ -98,7 +99,8 @@ impl Misread {
         })
     }
 
-    /// Returns all misread scalars below `node`.
+    /// Returns the unquoted scalars in the subtree `node` whose YAML value differs from their
+    /// source text, such as `0644` or `NO`.
     pub(crate) fn all_in(node: NodeRef<'_>) -> Vec<Self> {
         let (mut found, mut path) = (Vec::new(), Vec::new());
         collect_misread(node, &mut path, &mut found);
@@ -120,7 +122,8 @@ impl Misread {
         Some(rest)
     }
 
-    /// Returns whether the YAML value is probably unintended in a position that expects this type.
+    /// Returns whether YAML's interpretation of this unquoted scalar is probably a mistake, given
+    /// the `expected` type. An example is `0644`, which becomes 420, where a string is expected.
     pub(crate) fn surprises(&self, expected: ExpectedType) -> bool {
         self.surprises >= expected
     }

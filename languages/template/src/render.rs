@@ -22,8 +22,8 @@ pub struct TemplateRenderer {
 }
 
 impl TemplateRenderer {
-    /// Writes the sections that precede the resources, given the source of a head
-    /// ([`Head::text`](crate::Head)).
+    /// Starts rendering a template by writing the sections that come before `resources`. `head` is
+    /// the stored template without its resources ([`Head::text`](crate::Head)).
     ///
     /// # Errors
     ///
@@ -79,8 +79,8 @@ impl TemplateRenderer {
     }
 }
 
-/// Renders a whole template from its head and the `(name, source)` pairs of its fragments, in the
-/// given order.
+/// Reassembles a stored template as YAML. `head` holds every section except `resources`.
+/// `fragments` yields the name and source of each resource, in output order.
 pub fn render_template<N: AsRef<str>, F: AsRef<str>>(
     head: &str,
     fragments: impl IntoIterator<Item = (N, F)>,
@@ -106,8 +106,9 @@ pub fn as_json(text: &str) -> Result<String, RenderError> {
     Ok(out)
 }
 
-/// Renders a head without the defaults of hidden parameters and without provider secrets, for users
-/// who may not see them. Submitting the result as a template requires values for those parameters.
+/// Renders `head`, the template without its `resources` section, for a user who may not see
+/// secrets. Omits provider secrets and the defaults of hidden parameters. To submit the result as a
+/// template, the user must supply values for those parameters.
 ///
 /// # Errors
 ///

@@ -90,7 +90,8 @@ impl Value {
         }
     }
 
-    /// Returns `true` if an unknown part has a type that is not fully decided.
+    /// Returns `true` if the value is or contains an unknown value whose type includes
+    /// `Type::Dynamic`, so that its final type is not known either.
     fn has_undecided_type(&self) -> bool {
         !self.is_wholly_known()
             && self.ty().has_dynamic()

@@ -64,8 +64,8 @@ impl Refinement {
         };
         let line_break = graphemes.find(|(_, grapheme)| matches!(*grapheme, "\n" | "\r"));
         let end = match line_break {
-            // Match OpenTofu, which cuts a multi-line prefix at the first line break, unless the
-            // last character could combine with a following accent.
+            // Reproduce a quirk of OpenTofu: a multi-line prefix is cut at its first line break.
+            // The quirk does not apply if the last character could combine with a following accent.
             Some((position, _)) if !is_combinable(last) => position,
             _ if last.len() == 1 && DELIMITERS.contains(last) => text.len(),
             _ => start,

@@ -35,9 +35,11 @@ pub(crate) use self::passes::Requests;
 use super::compile_with_blocks;
 use crate::environment::Environment;
 
-/// Maximum number of incremental attempts before falling back to a full compilation. An attempt is
-/// repeated if it skipped an outdated block. Recompiling that block can invalidate others, and many
-/// repeats would cost more than a full compilation.
+/// Maximum number of incremental compilation attempts before falling back to a full compilation.
+///
+/// An attempt can discover too late that it skipped resources that have changed. The next attempt
+/// compiles those resources, which may in turn invalidate others. Many such retries would cost more
+/// than a full compilation.
 const MAX_ATTEMPTS: usize = 3;
 
 /// Implements [`anneal_definition::Frontend::compile_incremental`].
@@ -53,14 +55,14 @@ pub(crate) fn compile_incremental(
         let mut stale = BTreeSet::new();
         for _ in 0..MAX_ATTEMPTS {
             let mut blocks = Blocks::new(Some(Arc::clone(&earlier)), stale.clone());
-            // Give each attempt its own budget, so that failed attempts leave enough steps for the
-            // fallback to a full compilation.
+            // Give each incremental attempt a separate work budget. Otherwise, failed attempts
+            // could use up the steps that the fallback to a full compilation needs.
             let budget = Budget::child(input.limits);
             let compiled = match budget.run(|| compile_with_blocks(input, deployed, &mut blocks)) {
                 Ok(compiled) => compiled,
                 Err(problems) if !blocks.has_skipped() => return Err(problems),
-                // Fall back to a full compilation, because the skipped blocks may contain further
-                // problems.
+                // The compilation failed, and the skipped parts may contain more errors. Compile
+                // everything, so that the user gets the complete list.
                 Err(_) => break,
             };
             match blocks.finish(compiled, input) {
@@ -75,8 +77,9 @@ pub(crate) fn compile_incremental(
     Ok(finished.expect("only a skipped block can be stale"))
 }
 
-/// Tracks which blocks a compilation has compiled or skipped. The default value disables
-/// incremental compilation.
+/// The state of an incremental compilation. A *block* is a nested template or a range of group
+/// members, and can be skipped if unchanged. This struct tracks which blocks were compiled and
+/// which were skipped. `Blocks::default()` never skips.
 #[derive(Default)]
 pub(crate) struct Blocks {
     is_enabled: bool,
@@ -84,9 +87,11 @@ pub(crate) struct Blocks {
     /// The blocks that must not be skipped. An earlier attempt at this compilation skipped them,
     /// and then found their recorded results to be out of date.
     stale: BTreeSet<BlockId>,
-    /// Digest of the inputs that all blocks share.
+    /// Digest of the stack-wide inputs, such as the environment and the file paths. A change in
+    /// this digest forces every block to be recompiled.
     shared_key: Digest,
-    /// Digest of the source positions of `parameter_defaults`.
+    /// Digest of the file, line and column of each entry in the environment's `parameter_defaults`.
+    /// Forms part of every block's `location` digest.
     shared_location: Digest,
     files: BTreeMap<String, Digest>,
     /// The block that is being expanded.
@@ -100,15 +105,15 @@ pub(crate) struct Blocks {
 
 struct Block {
     id: BlockId,
-    /// For a skipped block, the summary from the earlier compilation. For a compiled block, a new
-    /// summary that later passes complete.
+    /// Describes the block's resources. Reused from the earlier compilation if the block is
+    /// skipped. Otherwise, the compiler passes fill in a new summary.
     summary: Arc<Summary>,
     /// The indices of the block's resources in the list of all compiled resources, before that list
     /// is sorted. `None` if the block is skipped.
     range: Option<Range<usize>>,
     context: Hasher,
-    /// Set if the block cannot be reused, because its resources depend on inputs that neither the
-    /// key digest nor the context digest tracks.
+    /// Set if incremental compilation must never skip this block. Its resources depend on inputs
+    /// that no digest covers, so a change could go unnoticed.
     is_rejected: bool,
 }
 
@@ -128,9 +133,9 @@ impl Blocks {
         }
     }
 
-    /// Hashes the inputs that can affect every block: the namespace, the environment and the
-    /// supplied files. Disables incremental compilation if a client has changed a nested stack
-    /// directly.
+    /// Begins an incremental compilation by hashing the stack-wide inputs: the namespace, the
+    /// environment and the supplied files. Disables incremental compilation if a client has updated
+    /// a nested stack directly instead of through its parent template.
     pub(super) fn start(
         &mut self,
         input: &Input<'_>,
@@ -151,10 +156,11 @@ impl Blocks {
         }
         for (path, content) in input.files {
             let digest = Hasher::default().add_bytes(content).finish();
-            // Every file path is part of the key of every block, because a new file can shadow
-            // another file. With per-resource aliases, the contents are included too: an alias is
-            // checked against the template that it overrides, and a block does not list that
-            // template among its own files.
+            // Changing `key` forces every block to be recompiled. Always hash the file's path,
+            // because a new file can shadow another file.
+            //
+            // With per-resource type aliases, hash the contents too. An alias is validated against
+            // the template that it replaces, and no block tracks changes to that template.
             let is_shared = environment.registry.has_resource_aliases();
             key.add(&(path, is_shared.then_some(digest)));
             self.files.insert(path.clone(), digest);
@@ -162,18 +168,22 @@ impl Blocks {
         (self.shared_key, self.shared_location) = (key.finish(), location.finish());
     }
 
-    /// Returns two hashers for a new block, seeded with the data that all blocks share: the first
-    /// for the block's inputs, the second for its source positions. Returns `None` if incremental
-    /// compilation is disabled or another block is still open.
+    /// Returns `[inputs, positions]`, the hashers for detecting changes to a new block's inputs and
+    /// source positions. Both already include the stack-wide data.
+    ///
+    /// Returns `None` if incremental compilation is disabled, or if an enclosing block is still
+    /// being recorded. Blocks cannot nest.
     pub(crate) fn hashers(&self) -> Option<[Hasher; 2]> {
         let start = |digest: Digest| Hasher::default().add_bytes(&digest).clone();
         let can_open = self.is_enabled && self.open.is_none();
         can_open.then(|| [self.shared_key, self.shared_location].map(start))
     }
 
-    /// Tries to skip the compilation of the block `id`. Succeeds if the block's inputs are
-    /// unchanged and its compiled size is at most `max_bytes`. Returns the recorded side effects of
-    /// the earlier expansion, such as the files used, which the caller must apply again.
+    /// Marks the block `id` as skipped if its inputs are unchanged since the earlier compilation
+    /// and its compiled size is at most `max_bytes`. Otherwise, returns `None`.
+    ///
+    /// The result describes the side effects of compiling the block, such as the files used. The
+    /// caller must apply those effects itself.
     pub(crate) fn skip(
         &mut self,
         id: &BlockId,
@@ -202,19 +212,22 @@ impl Blocks {
         self.open = Some(id.clone());
     }
 
-    /// Stops recording the block that is being expanded, so that later compilations cannot skip it.
-    /// Nested templates and groups inside the abandoned block can still form their own blocks.
+    /// Excludes the block being compiled (a nested template, or a range of group members) from
+    /// incremental compilation, so that it is always recompiled. Templates and groups inside that
+    /// block can still be skipped individually.
     pub(crate) fn abandon(&mut self) {
         self.open = None;
     }
 
-    /// Like `abandon`, but only if the block being expanded is a nested template. A block of group
-    /// members is unaffected.
+    /// If the block being compiled is a nested template, stops recording it, so that later
+    /// compilations cannot skip it. Unlike `abandon`, does nothing for a block of group members.
     pub(crate) fn abandon_template(&mut self) {
         self.open.take_if(|id| id.run.is_none());
     }
 
-    /// Ends the open block, unless it was abandoned. `range` holds the indices of its resources.
+    /// Finishes recording the block that `open` started, so that a later compilation can skip it.
+    /// `range` holds the indices of the block's resources. Does nothing if `abandon` was called in
+    /// between.
     pub(crate) fn close(&mut self, range: Range<usize>, describe: impl FnOnce() -> Expansion) {
         if let Some(id) = self.open.take() {
             let summary = Summary {

@@ -299,9 +299,10 @@ fn function_holds<'t>(
     }
 }
 
-/// Evaluates a function call that is used as a condition. A result that comes from a hidden
-/// parameter must be a boolean. A string would be looked up as a condition name, so an error
-/// message could reveal the secret.
+/// Evaluates a function call, such as `get_param`, that is used as a condition.
+///
+/// A string result is normally treated as the name of another condition. An error about that name
+/// could reveal a secret, so a result from a hidden parameter must be a boolean.
 fn condition_value<'t>(
     node: NodeRef<'t>,
     entry: Entry<'t>,

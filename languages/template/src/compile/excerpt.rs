@@ -14,7 +14,8 @@ use crate::legacy::FIRST_VERSION;
 use crate::literal::write_json;
 use crate::tree::NodeRef;
 
-/// The resources of a template, including the resources that an excerpt omits.
+/// Looks up a template's resources by name. If the source is an excerpt, which leaves out unchanged
+/// resources, also finds the resources that were left out.
 pub(super) struct ExcerptResources<'x> {
     present: &'x dyn Neighbours,
     catalog: &'x dyn Catalog,
@@ -24,9 +25,12 @@ pub(super) struct ExcerptResources<'x> {
 }
 
 impl<'x> ExcerptResources<'x> {
-    /// Combines the resources `present` in the source with any that an excerpt omits. If resources
-    /// are omitted but the template can only be compiled as a whole, reports an error and returns
-    /// `None`.
+    /// Creates the lookup for resource names. The source may be an excerpt, which leaves out
+    /// unchanged resources. The lookup covers both those resources and the resources `present` in
+    /// the source.
+    ///
+    /// Reports an error and returns `None` if the source is an excerpt of a template that must be
+    /// compiled in full.
     pub(super) fn new<'a: 'x>(
         present: &'x dyn Neighbours,
         root: Option<&Sections<'_>>,
@@ -43,8 +47,9 @@ impl<'x> ExcerptResources<'x> {
         let (Some(sections), Some(context)) = (root, catalog.excerpt()) else {
             return Some(resources);
         };
-        // Resources can be omitted only if each resource compiles independently. That excludes the
-        // first HOT version, in which the meaning of `Ref` depends on the names of all resources.
+        // The source is an excerpt, which leaves out unchanged resources. That is valid only if
+        // each resource can be compiled independently. The first HOT version never qualifies,
+        // because the meaning of `Ref` depends on the names of all resources.
         if sections.version != Some(FIRST_VERSION)
             && !compiler.context.providers.may_read_resources
             && outlines.iter().all(is_self_contained)
@@ -65,8 +70,9 @@ impl<'x> ExcerptResources<'x> {
         Some(resources)
     }
 
-    /// Pins the resource that was just compiled, so that later excerpts cannot omit it, if
-    /// compiling the resource looked up a name that is not among its dependencies.
+    /// Called after each resource is compiled. If the compiler looked up another resource that did
+    /// not become a dependency, the dependency graph does not show that link. The compiled resource
+    /// is then pinned: later compilations must not omit it, even if its source is unchanged.
     pub(super) fn finish_resource(&self, position: Position, compiled: Option<&CompiledResource>) {
         let Some(context) = self.context else { return };
         let definition = compiled.and_then(|it| it.definition.as_ref());
@@ -82,7 +88,9 @@ impl<'x> ExcerptResources<'x> {
     }
 }
 
-/// Returns whether a resource is compiled without reading other definitions or deployed state.
+/// Returns whether a resource can be compiled in isolation, without reading other resources'
+/// definitions or the deployed stack. Nested templates, groups and types with implicit dependencies
+/// cannot.
 fn is_self_contained(outline: &Outline<'_, '_>) -> bool {
     match &outline.state {
         ResourceKind::Disabled => true,
@@ -123,7 +131,8 @@ impl Neighbours for ExcerptResources<'_> {
     }
 }
 
-/// Returns the omitted resources that the `moved` section names.
+/// Returns the names in the `moved` section that refer to resources left out of this compilation. A
+/// resource is left out if the source is an excerpt, which contains only changed resources.
 pub(super) fn omitted_in_moved<'t>(
     section: Option<NodeRef<'t>>,
     catalog: &dyn Catalog,

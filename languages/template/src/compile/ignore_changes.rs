@@ -58,8 +58,9 @@ fn segments(pointer: &str) -> impl Iterator<Item = String> {
     escaped.map(|name| name.replace("~1", "/").replace("~0", "~"))
 }
 
-/// Returns a warning if `pointer` selects a map key that `properties` lacks, but a similar key
-/// exists. Other undeclared keys are valid, because another system may add them to the object.
+/// Checks an `ignore_changes` path, given as a JSON pointer, for typos. Warns only if the path
+/// names a key that is missing from `properties` while a similar key exists. A missing key alone is
+/// fine, because another system may add that key to the object.
 pub(crate) fn typo_warning(pointer: &str, properties: &Entries) -> Option<String> {
     let mut segments = segments(pointer);
     let mut path = segments.next()?;

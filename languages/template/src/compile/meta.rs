@@ -52,8 +52,9 @@ fn is_snapshot(policy: &Value) -> bool {
     matches!(policy, Value::Text(word) if word.eq_ignore_ascii_case("snapshot"))
 }
 
-/// Applies `deletion_policy: snapshot`. Heat deletes the object after saving its data in a backup
-/// or an image; retaining the object preserves the same data.
+/// Treats `deletion_policy: snapshot` as `retain`, with a warning. Heat would save the object's
+/// data to a backup or image and then delete the object. Keeping the object preserves the same
+/// data. Reports an error if the type does not support `snapshot`.
 fn retain_instead_of_snapshot(
     entry: Entry<'_>,
     type_name: &str,

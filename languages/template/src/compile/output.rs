@@ -121,9 +121,11 @@ pub(crate) fn compile<'a>(
     })
 }
 
-/// Downgrades an output's `errors` to warnings, and returns an expression that fails with the first
-/// error when the output is read. Returns `None` if `errors` is empty. If any error `is_fatal`,
-/// reports all of them as errors and returns `None`.
+/// Lets a template compile although an output has `errors`. Reports the errors as warnings, and
+/// returns an expression that fails with the first error when the output is read.
+///
+/// If `is_fatal` accepts any error, reports all of them as errors instead and returns `None`. Also
+/// returns `None` if `errors` is empty.
 fn defer_errors(
     errors: &[WithdrawnError],
     is_fatal: &dyn Fn(&Problem) -> bool,

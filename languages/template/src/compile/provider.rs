@@ -1,15 +1,15 @@
 //! Compiles the `providers` sections of a template and its environments, and selects the provider
 //! of each resource. This module does not depend on any specific provider.
 //!
-//! The public part of a configuration is embedded in the body of every resource that uses the
-//! provider, so switching clouds changes the resource. The secret part is stored in a hidden
-//! parameter whose name is derived from the public part, so rotating a password changes no
-//! definition.
+//! Each configuration is split in two. The public part is stored in every resource that uses the
+//! provider, so switching to another cloud changes those resources. The secret part is stored in a
+//! hidden stack parameter. That parameter's name depends only on the public part, so rotating a
+//! password changes no resource.
 //!
-//! The [`computed`] module handles the parts that read resources.
+//! The [`computed`] module handles settings that reference resources.
 //!
-//! [`Delegated`] credentials are added to the secrets of every provider with a matching source,
-//! even if no such provider is declared.
+//! [`Delegated`] credentials let the cluster act for a user. They are added to the secrets of every
+//! provider with a matching `source`, even if the template declares no such provider.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -65,7 +65,8 @@ pub(crate) struct Providers {
     delegated: Option<Delegated>,
     /// The files included by the configurations.
     files: BTreeMap<String, Arc<[u8]>>,
-    /// Whether a configuration refers to resources, at least under some conditions.
+    /// Whether any provider configuration references a resource, even in a branch that the current
+    /// conditions disable.
     pub(crate) may_read_resources: bool,
 }
 
@@ -149,8 +150,8 @@ impl ProviderReader<'_> {
         let Some(Delegated { source, .. }) = self.delegated else {
             return;
         };
-        // Add no provider if any declaration is invalid (`None`), because the user may have
-        // intended that declaration for this source.
+        // Add a provider only if none is declared with this `source`. An invalid declaration
+        // (`None`) counts as a match, because it may have been meant for this source.
         let mut declared = providers.by_name.values();
         if !declared.any(|found| found.as_ref().is_none_or(|found| found.source == *source)) {
             let empty = (Value::Map(Entries::new()), Map::new());
@@ -230,14 +231,15 @@ impl ProviderReader<'_> {
         }
     }
 
-    /// Returns `None` if the provider's configuration may refer to resources. Otherwise, returns
-    /// the phrase that names the configuration in the error about such a reference.
+    /// Returns `Some` if this provider's configuration must not reference resources. The string,
+    /// such as "a provider configuration", is used in the error for such a reference.
     fn constant_subject(&self, provider: Entry<'_>) -> Option<&'static str> {
         let source = provider.value.get("source").and_then(NodeRef::text);
         match source.is_some_and(is_address) {
             false => Some("the configuration of a built-in provider"),
-            // A plugin's configuration may refer to resources. If the `providers` section does so,
-            // the section is compiled with the resource names in scope.
+            // Allow a plugin's configuration to reference resources, provided that resource names
+            // are in scope. They are in scope only if the `providers` section is known to contain
+            // such references.
             true if self.scope.neighbours.names().next().is_some() => None,
             true => Some("a provider configuration"),
         }
@@ -302,8 +304,8 @@ impl ProviderReader<'_> {
         // Reject these reserved keys in `config`, because they could make the provider run a
         // different plugin than `source` specifies.
         let selects_plugin = |key: &str| key == PLUGIN_KEY || key == COMPUTED_KEY;
-        // Reject a user-written `delegated` key. The key could name another user's Keystone trust,
-        // which the cluster would then use to log in.
+        // Only Anneal may set the `delegated` key. A user could otherwise put another user's
+        // Keystone trust there, and the cluster would log in as that user.
         let selects_trust =
             |key: &str| key == delegated::KEY && plugin.is_none() && self.delegated.is_none();
         if let Value::Map(entries) = config.unmarked().0
@@ -558,13 +560,14 @@ impl Providers {
         }
     }
 
-    /// Hashes every provider setting that can affect a resource's definition into `key`, so that
-    /// incremental compilation recompiles a block when such a setting changes.
+    /// Hashes into `key` every provider setting that can affect a resource's definition.
+    /// Incremental compilation reuses earlier results only if `key` is unchanged.
     pub(crate) fn add_to_key(&self, key: &mut Hasher) {
         for (name, provider) in &self.by_name {
             let Some(it) = provider else { continue };
-            // The selected plugin is stored among the secrets, and must be hashed because it
-            // determines the resource schemas. The other secrets affect no definition.
+            // The plugin choice is stored in the same map as the secrets. Hash the plugin, because
+            // it determines the resource schemas. Skip the actual secrets, which affect no resource
+            // definition.
             let plugin = it.secrets.as_ref().map(|(_, all)| &all[PLUGIN_KEY]);
             key.add(&(name, &it.source, &it.body, &it.parameters, plugin));
         }

@@ -9,7 +9,8 @@ use crate::tree::{Tree, split};
 /// milliseconds and reports syntax errors early.
 const MIN_SCANNED_BYTES: usize = 1 << 20;
 
-/// Every file reference contains one of these strings, unless escapes hide the string.
+/// Substrings that indicate a possible file reference in a template's source. Text without any of
+/// them references no file, unless the reference is written with escape sequences.
 const MARKERS: [&str; 5] = ["get_file", ".yaml", ".yml", ".template", ".json"];
 
 /// Like [`files_used`], but faster, and may leave syntax errors for the compiler to report.

@@ -55,9 +55,9 @@ type Compute = fn(Value, &Limits) -> Result<Value, String>;
 const ANY: fn(&Value) -> Result<(), String> = |_| Ok(());
 
 functions! {
-    // The compiler normally replaces `get_param` with the parameter's value. A call remains for the
-    // engine only if the value or the path depends on a resource. The arguments are then `[value,
-    // key or index, …]`.
+    // `get_param` is normally resolved at compile time. If the parameter's value or the path into
+    // that value depends on a resource, the call is evaluated during the apply instead. Its first
+    // argument is then the value, not the name: `[value, key or index, …]`.
     GetParam = "get_param", check: ANY, compute: Some(|given, _| path::get_deferred_param(&given));
     GetFile = "get_file", check: ANY, compute: None;
     If = "if", check: ANY, compute: None;
@@ -125,7 +125,8 @@ impl Function {
             .map(|row| row.function)
     }
 
-    /// Looks up a function by the name used in compiled bodies, which includes [`STACK_ID`].
+    /// Looks up a function by its name in a compiled resource or output. Unlike `from_name`, also
+    /// accepts the internal function [`STACK_ID`].
     pub(crate) fn from_body_name(name: &str) -> Option<Self> {
         if name == STACK_ID {
             Some(Self::StackId)
@@ -143,8 +144,8 @@ impl Function {
         self.spec().map_or(STACK_ID, |row| row.name)
     }
 
-    /// Returns the keys allowed in the function's argument map. Empty if the argument is not a map
-    /// or its keys are not filtered.
+    /// Returns the valid keys of the function's argument map, so that the compiler can drop unknown
+    /// keys. Empty if no keys are to be dropped, for example because the argument is not a map.
     pub(crate) fn argument_keys(self) -> &'static [&'static str] {
         match self {
             Self::StrReplace | Self::StrReplaceStrict | Self::StrReplaceVstrict => {
@@ -220,8 +221,9 @@ pub(crate) fn replacement_hint(name: &str) -> Option<&'static str> {
     }
 }
 
-/// Returns whether Heat rejects the CloudFormation function `name` in HOT. Heat reads the other
-/// functions as ordinary map keys, because no HOT version had them.
+/// Returns whether `name` is a CloudFormation function that HOT once supported and Heat now
+/// rejects. Functions that HOT never had, such as `Fn::If`, do not count, because Heat reads them
+/// as ordinary map keys.
 pub(crate) fn is_removed(name: &str) -> bool {
     CFN_REPLACEMENTS.iter().any(|(old, _)| *old == name)
         && !["Fn::GetAtt", "Fn::If"].contains(&name)
@@ -273,9 +275,9 @@ pub(crate) fn validate_arguments(function: Function, arguments: &Value) -> Resul
     })
 }
 
-/// Returns whether Heat would reject the invalid `arguments` only when evaluating the call, as
-/// opposed to when parsing the template. `is_computed` is true if the arguments contain the results
-/// of other functions.
+/// Given invalid `arguments`, returns whether Heat would accept the template and fail only when the
+/// call is evaluated. `is_computed` must be true if the arguments contain results of other
+/// functions.
 pub(crate) fn fails_lazily(function: Function, arguments: &Value, is_computed: bool) -> bool {
     match function {
         Function::Yaql => query::is_well_formed(arguments.unmarked().0),
@@ -310,8 +312,9 @@ pub(crate) fn apply(
     }
 }
 
-/// Charges the budget for the work of producing a function result of size `bytes`. Also checks that
-/// memory is available for `gathered`, the total size of all function results in the definition.
+/// Charges the evaluation budget for a function result of `bytes` bytes. `gathered` is the total
+/// size of the function results in the current resource so far. Fails if that total no longer fits
+/// in the memory budget.
 pub(crate) fn charge_result(bytes: usize, gathered: usize) -> ChargeResult {
     /// Number of copies of a function result that are in memory at once: the result itself, a copy
     /// in the enclosing function's result, and a copy in the encoded definition.

@@ -5,7 +5,8 @@ use anneal_definition::value::{Entries, Value};
 use super::Function;
 use crate::parameter::{self, KINDS, ParameterKind};
 
-/// The argument that holds the message of a [`failure`].
+/// The key that holds the error message in `{get_param: {error: MESSAGE}}`, the always-failing
+/// expression that [`failure`] builds.
 const ERROR: &str = "error";
 
 /// Returns the value at `path`, or null if the path does not exist (`get_attr` semantics).
@@ -19,10 +20,11 @@ pub(crate) fn select_parameter(value: &Value, path: &[Value]) -> Value {
     walk(value, path).unwrap_or_else(|| Value::Text(String::new()))
 }
 
-/// Evaluates `get_param` for a parameter whose value comes from a resource.
+/// Evaluates a `get_param` call that could not be resolved at compile time, because the parameter's
+/// value comes from a resource.
 ///
-/// `parts` has one of two forms: a list `[value, path…]`, or a map that holds the value and the
-/// parameter type to coerce it to.
+/// `parts` is either `[value, path…]`, which selects a nested value, or `{value, type}`, which
+/// converts the value to the parameter's type.
 pub(crate) fn get_deferred_param(parts: &Value) -> Result<Value, String> {
     match parts.unmarked().0 {
         Value::Map(parts) => match (parts.get("value"), parts.get("type")) {
@@ -34,9 +36,10 @@ pub(crate) fn get_deferred_param(parts: &Value) -> Result<Value, String> {
     }
 }
 
-/// Returns an expression whose evaluation fails with `message`. The expression is encoded as a
-/// `get_param` call with a special argument, because earlier releases could not decode a new
-/// function.
+/// Returns an expression that fails with `message` when evaluated.
+///
+/// Older releases must be able to decode the expression, so no new function can be introduced. The
+/// expression is therefore encoded as `{get_param: {error: message}}`.
 pub(crate) fn failure(message: String) -> Value {
     let arguments = Entries::from_iter([(ERROR.to_owned(), Value::Text(message))]);
     Value::call(Function::GetParam, Value::Map(arguments))
@@ -102,8 +105,8 @@ fn index(component: &Value, length: usize) -> Option<usize> {
 
 /// Wraps an unresolved value in a call that coerces it to `kind` once the value is known.
 pub(crate) fn defer_coercion(value: Value, kind: ParameterKind) -> Value {
-    // Return the value of a string parameter unwrapped. The value is converted to a string anyway
-    // when a property uses it.
+    // A string parameter needs no conversion call, because the value is converted to a string
+    // anyway when a property uses it.
     let Some((type_name, _)) = KINDS
         .iter()
         .find(|(_, known)| *known == kind && kind != ParameterKind::String)

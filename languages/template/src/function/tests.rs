@@ -152,7 +152,8 @@ fn list_functions_use_python_equality() {
         eval("list_concat_unique", json!([null, [1, 2], [1]])).unwrap(),
         json!([1, 2])
     );
-    // Early releases stored the arguments without the leading null, and kept the last duplicate.
+    // Calls stored by early releases have no leading null. Those calls must still keep the last of
+    // several duplicates, instead of the first.
     assert_eq!(
         eval("list_concat_unique", json!([[1, 2], [1]])).unwrap(),
         json!([2, 1])

@@ -165,8 +165,9 @@ fn split_at_placeholders<'a>(
         if count == 0 {
             continue;
         }
-        // Estimate the peak memory for this placeholder. Each match adds up to two pieces, and the
-        // existing pieces count twice because `pieces` stays allocated while `next` is built.
+        // Estimate the peak memory for splitting the text at this placeholder. Each of the `count`
+        // matches adds up to two pieces. The existing pieces count twice, because `pieces` and
+        // `next` are in memory together.
         let piece_bytes = 2 * (pieces.len() + count) * size_of::<Piece<'_>>();
         budget::probe(piece_bytes)?;
         budget::spend_bytes(piece_bytes)?;

@@ -1,6 +1,9 @@
-//! Derives implicit dependencies. Resource types declare rules ([`ComesAfter`](crate::ComesAfter)),
-//! and property values determine which pairs of resources match. This module contains no
-//! type-specific logic.
+//! Finds implicit dependencies: cases where a resource must wait for another resource that it does
+//! not reference.
+//!
+//! Each resource type declares rules ([`ComesAfter`](crate::ComesAfter)) that name a pair of
+//! properties to compare. Two resources get a dependency if those properties match. This module
+//! knows no specific resource types.
 
 mod selector;
 
@@ -21,17 +24,17 @@ const DEPENDENCY_BYTES: usize = 64;
 /// The implicit dependency rules of a set of resource types.
 #[derive(Debug, Default)]
 pub(crate) struct ImplicitRules {
-    /// For each resource type, the rules under which the type depends on other resources. An entry
-    /// holds the property path to read from the dependent resource, and the id of the path in
-    /// `first` whose value must match.
+    /// The dependent side of each implicit dependency rule, keyed by the type of the resource that
+    /// must wait. Each entry is `(property to read, id)`. The property's value is compared with
+    /// that of the entry in `first` with the same id.
     after: BTreeMap<String, Vec<(PropertySelector, usize)>>,
-    /// For each resource type, the rules under which other resources depend on the type. An entry
-    /// holds the property path to read from the dependency, and the id by which `after` refers to
-    /// that path.
+    /// The dependency side of each implicit dependency rule, keyed by the type of the resource that
+    /// must come first. Each entry is `(property to read, id)`. The id links the entry to its
+    /// counterparts in `after`.
     first: BTreeMap<String, Vec<(PropertySelector, usize)>>,
 }
 
-/// A resource that is matched against the rules.
+/// The data about a resource that is needed to evaluate implicit dependency rules.
 #[derive(Clone, Copy)]
 pub(crate) struct Resource<'x> {
     /// The index that identifies the resource in the result.
@@ -103,8 +106,9 @@ impl ImplicitRules {
         self.first.contains_key(type_name)
     }
 
-    /// Returns the largest number of resources that a rule visits to read a value from a potential
-    /// dependency. A property path visits several resources if it follows references, as in `a>b`.
+    /// Returns the length, in resources, of the longest property path on the dependency side of any
+    /// rule. The path `a.b` stays in one resource, whereas `a>b` follows a reference and covers
+    /// two.
     pub(crate) fn max_hops(&self) -> usize {
         let selectors = self.first.values().flatten();
         selectors
@@ -113,8 +117,8 @@ impl ImplicitRules {
             .unwrap_or(0)
     }
 
-    /// Returns the property values of `resource` that the rules compare against potential
-    /// dependencies.
+    /// Returns the property values by which implicit dependency rules match `resource` to the
+    /// resources that it must wait for.
     pub(crate) fn compared_values(
         &self,
         resource: Resource<'_>,
@@ -126,8 +130,9 @@ impl ImplicitRules {
             .collect()
     }
 
-    /// For each rule under which other resources can depend on `resource`, returns the values that
-    /// the rule selects from `resource`. A resource with a matching value becomes a dependent.
+    /// Returns the property values by which other resources can come to depend implicitly on
+    /// `resource`, as a set per rule. A resource depends on `resource` if its own property for that
+    /// rule has one of these values.
     pub(crate) fn offered_values(
         &self,
         resource: Resource<'_>,

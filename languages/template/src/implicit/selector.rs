@@ -29,12 +29,13 @@ struct Step {
     each: bool,
 }
 
-/// The values that a selector matched, as canonical JSON.
+/// The values found at a property path (`PropertySelector`) in a resource. Each value is canonical
+/// JSON, so that values can be compared as strings.
 #[derive(Debug, Default)]
 pub(super) struct Selection {
     pub(super) values: BTreeSet<String>,
-    /// The work spent on reading referenced resources. A step is about the cost of looking up a
-    /// resource.
+    /// The cost of following the property path through referenced resources. One step is roughly
+    /// the cost of looking up one resource.
     pub(super) steps: usize,
 }
 
@@ -57,7 +58,8 @@ impl PropertySelector {
         }
     }
 
-    /// Returns the number of resources that the path traverses.
+    /// Returns how many resources are read to evaluate this property path. For example, `a>b` reads
+    /// two: the resource itself, and the resource that its property `a` references.
     pub(super) fn hop_count(&self) -> usize {
         self.hops.len()
     }

@@ -31,8 +31,9 @@ pub(crate) struct SuppliedValue {
 }
 
 impl SuppliedValue {
-    /// Returns `true` if the value did not come from a document and appears to assign further
-    /// parameters in the Heat client's `a=1;b=2` syntax.
+    /// Detects a command-line value in the Heat client's multi-parameter syntax, such as `-p
+    /// 'a=1;b=2'`. Returns `true` if the value contains `;NAME=` and `is_missing(NAME)` is true.
+    /// Values from documents never match.
     fn embeds_other_parameter(&self, is_missing: impl Fn(&str) -> bool) -> bool {
         let text = self.value.as_str().filter(|_| self.position.is_none());
         let parts = text.unwrap_or_default().split(';').skip(1);
@@ -63,8 +64,9 @@ pub(crate) struct Parameters {
 }
 
 impl Parameters {
-    /// Creates an empty set. Pass `true` if a source of values was invalid, to suppress errors
-    /// about missing values.
+    /// Creates an empty set of parameter values. Set `inputs_incomplete` if a source of values,
+    /// such as an environment file, was invalid. Missing values are then not reported, because that
+    /// source may have contained them.
     pub(crate) fn new(inputs_incomplete: bool) -> Self {
         Self {
             inputs_incomplete,
@@ -128,7 +130,8 @@ impl Parameters {
             .sum()
     }
 
-    /// Removes and returns the custom constraint checks, which only the caller can perform.
+    /// Removes and returns the pending checks of `custom_constraint` entries. These checks need an
+    /// external lookup, so the compiler leaves them to its caller.
     pub(crate) fn take_custom_checks(&mut self) -> Vec<CustomCheck> {
         std::mem::take(&mut self.custom_checks)
     }
@@ -280,8 +283,9 @@ impl<'g> SelectedValue<'g> {
         })
     }
 
-    /// Warns about parts of the value that are probably parsed differently than intended. Scalars
-    /// in the template's own default are skipped, because they were reported with the declaration.
+    /// Warns about parts of a parameter value that are probably not parsed as intended, such as an
+    /// unquoted `0644`. Skips the scalars in the template's own default, which were checked with
+    /// the parameter's declaration.
     fn warn(&self, declaration: &Declaration, collector: &mut Collector) {
         let unreported: &[Misread] = if self.is_template_default {
             &[]
@@ -385,9 +389,9 @@ fn resolve_one(
     }
     is_valid.then(|| ParameterValue {
         value: match (declaration.kind, &value) {
-            // Store a `json` parameter in its original form if it parses to a string or null. The
-            // next update parses the stored value again, which would corrupt an already decoded
-            // value.
+            // The next update parses a stored string as JSON again. Storing a decoded string would
+            // thus decode it twice. If the value decodes to a string or null, store the original
+            // input instead.
             (ParameterKind::Json, Value::Text(_) | Value::Null) => json.clone(),
             _ => value.to_json(),
         },

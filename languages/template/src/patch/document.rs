@@ -212,8 +212,9 @@ impl<'t> PatchDocument<'t> {
         }
     }
 
-    /// Merges the patch's outputs into the stored `outputs` section and returns the JSON, or `None`
-    /// if the patch has no outputs. `written` applies to the patch's nodes; see [`write_json`].
+    /// Merges the patch's outputs into `old`, the stored `outputs` section, and returns the result
+    /// as JSON. Returns `None` if the patch has no outputs. `written` lists the nodes of the patch
+    /// that need special serialization; see [`write_json`].
     pub(super) fn merged_outputs(
         &self,
         old: Option<NodeRef<'_>>,

@@ -13,7 +13,8 @@ use super::cycle::Edges;
 use crate::implicit::{Bodies, LimitExceeded, Resource, add_dependencies};
 use crate::tree::NodeRef;
 
-/// Maximum number of stored resources to examine per referenced resource.
+/// A patch finds implicit dependencies by examining the other users of each resource that it
+/// references. This is the maximum number of such users per referenced resource.
 const MAX_CANDIDATES: usize = 1_000;
 
 /// Adds implicit dependencies to the compiled resources, skipping those that already exist or would
@@ -80,8 +81,9 @@ fn find(
     let limit = stack.scope.limits.implicit_dependencies;
     let pairs = rules.pairs(after(), all().chain(stored), &bodies, limit);
     let pairs = pairs.map_err(|exceeded| LimitExceeded {
-        // An index beyond `resources` denotes a stored resource, which has no source position in
-        // the patch. Report the error at the last compiled resource instead.
+        // The limit may have been hit at a stored resource, whose index is past the end of
+        // `resources`. Such a resource has no source position in the patch, so report the error at
+        // the last compiled resource.
         resource: exceeded.resource.min(resources.len() - 1),
         ..exceeded
     })?;
@@ -111,9 +113,12 @@ struct Candidates<'x> {
 }
 
 impl<'x> Candidates<'x> {
-    /// Collects the stored resources on which the resources in `after` may depend implicitly. The
-    /// candidates are their existing dependencies, and other resources that reference the same
-    /// targets.
+    /// Collects the stored resources that could be implicit dependencies of the resources in
+    /// `after`, without scanning the whole stack.
+    ///
+    /// The candidates are each resource's existing dependencies, plus the other users of the
+    /// resources that it references. For example, a port's candidates include the subnets that
+    /// reference the port's network.
     fn of<'r>(
         stack: &'x PatchedStack<'x>,
         after: impl Iterator<Item = Resource<'r>>,
@@ -141,8 +146,9 @@ impl<'x> Candidates<'x> {
         candidates
     }
 
-    /// Adds the transitive dependents of `name` as candidates. The search goes only as deep as the
-    /// longest property path of any rule, and adds at most [`MAX_CANDIDATES`] resources.
+    /// Adds the resources that depend on `name`, directly or indirectly, to the candidates for
+    /// implicit dependencies. No rule follows more than `max_hops` references, so the search stops
+    /// at that depth. Adds at most [`MAX_CANDIDATES`] resources.
     fn add_users(&mut self, name: String) {
         let mut left = MAX_CANDIDATES;
         let mut last = vec![name];

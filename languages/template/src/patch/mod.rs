@@ -41,8 +41,8 @@ use touched::AffectedResources;
 /// Compiles a patch document, or returns all problems found.
 pub fn compile_patch(input: &PatchInput<'_>) -> Result<CompiledPatch, Problems> {
     budget::metered(input.limits, || {
-        // Raise the step limit by a step per byte of the patch. That is enough to parse the patch,
-        // which has fewer nodes than bytes.
+        // Extend the work budget to cover parsing the patch. One step per byte is enough, because a
+        // document has fewer syntax nodes than bytes.
         budget::credit(input.patch.text.len() as u64);
         let mut collector = Collector::new(input.limits.problems);
         let compiled = compile_into(input, &mut collector);
@@ -225,7 +225,7 @@ struct PatchedStack<'a> {
     scope: Scope<'a>,
     conditions: &'a Conditions,
     providers: &'a Providers,
-    /// The files included by the stored head.
+    /// The files that the stored template includes from outside its `resources` section.
     head_files: &'a Files,
     environment: &'a Environment,
     source: SourceId,

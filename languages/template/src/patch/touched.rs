@@ -1,6 +1,9 @@
-//! Finds the stored resources that must be recompiled because of a patch. These are resources that
-//! use a changed parameter, depend on a resource that changes type or becomes disabled, or may
-//! depend implicitly on a removed resource.
+//! Finds the resources that a patch affects without mentioning them, and that must therefore be
+//! recompiled.
+//!
+//! A resource is affected in three cases. The resource uses a changed parameter. One of its
+//! dependencies changes type or becomes disabled. Or the resource may have an implicit dependency
+//! on a removed resource.
 
 use std::collections::BTreeSet;
 
@@ -53,7 +56,8 @@ impl AffectedResources {
                 );
             }
         }
-        // Recompile the dependents of a removed resource to drop their implicit dependencies on it.
+        // Other resources may depend implicitly on a removed resource, if its type allows that.
+        // Recompile its dependents, so that those dependencies are dropped.
         let is_implicit_target = |name: &&&str| {
             let removed = stack.input.view.type_of(name);
             removed.is_some_and(|type_name| stack.rules.can_be_dependency(&type_name))
@@ -116,7 +120,9 @@ impl AffectedResources {
     }
 }
 
-/// Returns whether the resource's new state can invalidate references to it.
+/// Returns whether the patch changes the resource `name` in a way that can break references to it.
+/// That is the case if the resource changes type, becomes disabled, or becomes a nested template or
+/// group.
 fn changes_dependents(stack: &PatchedStack<'_>, name: &str, state: &ResourceKind<'_>) -> bool {
     let Some(before) = stack.input.view.type_of(name) else {
         return false;

@@ -677,8 +677,9 @@ outputs: { o: { value: { list_concat_unique: [[b, a], [b]] } } }
     let second = compile_ok(&stored, &[]);
     assert_eq!(second.resources, first.resources);
     assert_eq!(second.outputs, first.outputs);
-    // New sources store a leading null, which means "keep the first duplicate". A body from an
-    // early release lacks the null, and must still keep the last duplicate.
+    // The compiler now stores a leading null in the arguments of `list_concat_unique`, which means
+    // "keep the first duplicate". A definition stored by an early release has no null, and must
+    // still keep the last duplicate.
     assert!(
         first.resources[0]
             .fragment

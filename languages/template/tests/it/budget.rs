@@ -144,7 +144,8 @@ fn cycle_that_exhausts_the_budget_first_is_still_named() {
     );
 }
 
-/// A template that includes itself twice until its parameter `n` reaches zero.
+/// Builds a recursive template with two resources that each instantiate the template again, with
+/// the parameter `n` reduced by 1. `n` begins at `start`, and the recursion ends at zero.
 fn countdown(start: u32, child: impl Fn(Value) -> Value) -> Value {
     let n = json!({ "get_param": "n" });
     let less = json!({ "yaql": { "expression": "$.data - 1", "data": n } });

@@ -198,7 +198,8 @@ fn check_round_trip(name: &str, first: &Compiled) {
     let mut first = first.clone();
     first.warnings.clear();
     second.warnings.clear();
-    // The original source is stored only for legacy formats, and the rendered template is HOT.
+    // Ignore `written`, which holds the original source of a legacy template. `second` never has
+    // that source, because rendering always produces HOT.
     first.head.written.clear();
     assert_eq!(first, second, "{name}:\n{text}");
 }

@@ -284,7 +284,7 @@ fn output_that_cannot_be_evaluated_fails_only_when_it_is_read() {
         );
         assert_warns(&compiled, "the output has no value");
     }
-    // Heat rejects these templates too.
+    // In contrast, these values must be errors, because Heat rejects them.
     for value in [
         "{get_attr: [zz, a]}",
         "{if: [zz, 1, 2]}",
@@ -465,7 +465,8 @@ fn placeholder_ignores_properties_with_an_unknown_parameter() {
         assert_eq!(properties(&compiled, "r"), json!({"b": 1}));
         assert_warns(&compiled, "OS::Heat::None ignores the property");
     }
-    // Heat rejects these templates too.
+    // In contrast, these values must be errors even for `OS::Heat::None`, because Heat rejects
+    // them.
     for value in [
         "{get_resource: zz}",
         "{get_attr: [zz, a]}",

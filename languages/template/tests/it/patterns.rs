@@ -61,7 +61,8 @@ fn real_world_patterns_match_as_in_heat() {
         (r"\<\w+\>\Z", &["<a>"], &["a"]),
         ("[[:alpha:]_]+", &["a_"], &["1", ":"]),
         ("[a[:;]+", &["a[:;"], &["b"]),
-        // `--` is a range that ends with `-`, not a set difference.
+        // In Python, `*--` is the range from `*` to `-`. Rust's regex syntax would read `--` as set
+        // difference.
         ("[*--]+", &["*+,-"], &["."]),
         ("[a-z--b]+", &["b", "A", "-"], &["{", ","]),
         (r"[\w-]+|[-a]|[^-a]", &["a-", "."], &["a."]),

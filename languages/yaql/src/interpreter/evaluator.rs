@@ -77,15 +77,17 @@ pub(super) fn numbered(values: impl IntoIterator<Item = Item>) -> Vec<(String, I
 
 pub(super) struct Evaluator<'l> {
     limits: &'l Limits,
-    /// Steps remaining out of [`MAX_STEPS`]. The number of steps that an operation deducts must
-    /// never change, or a stored expression could give a different result. Charge any new costs to
-    /// the thread's shared evaluation budget instead.
+    /// Steps remaining out of [`MAX_STEPS`].
+    ///
+    /// Never change how many steps an operation deducts. Stored expressions are evaluated again by
+    /// later releases, and must not start to exceed the limit. Charge new costs to the thread's
+    /// shared evaluation budget instead.
     steps_left: usize,
     /// Steps that have not been charged to the budget yet.
     pending_steps: usize,
     /// Total bytes allocated so far, including memory that was since freed.
     allocated: usize,
-    /// The value of `allocated` at the last charge.
+    /// The value that `allocated` had when memory usage was last reported to the evaluation budget.
     charged_bytes: usize,
 }
 
@@ -143,7 +145,9 @@ impl<'l> Evaluator<'l> {
         self.allocate(size.saturating_mul(BYTES_PER_SIZE_UNIT))
     }
 
-    /// Passes all pending charges on to the budget.
+    /// The evaluator counts steps and memory locally, and reports them in batches. This method
+    /// reports the outstanding amounts to the thread's evaluation budget, and fails if that budget
+    /// is exhausted.
     pub(super) fn flush_charges(&mut self) -> YaqlResult<()> {
         budget::spend(std::mem::take(&mut self.pending_steps))?;
         self.charged_bytes = self.allocated;

@@ -62,8 +62,8 @@ pub(super) struct Map {
     pub(super) extent: Extent,
 }
 
-/// The depth and size of a value. Shared parts are counted once per reference, because converting
-/// the value expands them.
+/// The nesting depth and size of a YAQL value. A nested value that is shared in memory counts once
+/// per occurrence, because converting to a template value copies each occurrence.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Extent {
     /// Nesting depth of lists and maps.
@@ -195,8 +195,9 @@ impl Item {
         out
     }
 
-    /// Charges the budget for converting a list or map to a string. If that fails, the string is
-    /// left empty, and the expression fails at its next charge.
+    /// Charges the evaluation budget for formatting a list or map as a string. Returns `false` if
+    /// the budget is exhausted. The caller then writes nothing, and the expression fails the next
+    /// time it uses the budget.
     fn try_charge_formatting(&self) -> bool {
         let size = self.extent().size;
         size == 1 || budget::spend(size).is_ok()

@@ -98,7 +98,9 @@ pub struct CallCredentials {
 }
 
 impl CallCredentials {
-    /// Records the caller that these credentials authenticated, for [`Self::renew`].
+    /// If `caller` was authenticated with OIDC, stores the OIDC user in these credentials.
+    /// [`Self::renew`] needs the user to match a renewed token with the calls that are still
+    /// running.
     #[must_use]
     pub fn of(mut self, caller: &Caller) -> Self {
         if let AuthMethod::Oidc(user) = &caller.auth_method {
@@ -443,8 +445,11 @@ impl Caller {
         }
     }
 
-    /// Returns the header value that identifies the caller's credential in a forwarded request.
-    /// Returns `None` for members and for credentials that the leader need not revalidate.
+    /// Describes the caller's credential in a header for a request that is forwarded to the leader.
+    /// The leader uses the header to check that the credential is still valid.
+    ///
+    /// Returns `None` if the caller is a cluster member, or if the leader does not check this kind
+    /// of credential.
     pub fn forwarded_credential(&self) -> Option<HeaderValue> {
         let text = match &self.auth_method {
             _ if self.is_member => return None,
@@ -455,9 +460,9 @@ impl Caller {
             AuthMethod::ExternalUser(external_user) => {
                 format!("{EXTERNAL_USER} {}", external_user.identity.expires_ms)
             }
-            // The leader does not revalidate OIDC tokens, because only this member sees their
-            // renewals. If the token expires, this member closes the caller's connection, which
-            // cancels the forwarded call.
+            // Send no header for an OIDC token. Only this member sees the client renew the token,
+            // so the leader cannot tell whether the caller is still authenticated. On expiry, this
+            // member closes the client's connection, which also cancels the forwarded call.
             AuthMethod::Oidc(_) => return None,
             AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return None,
         };
@@ -484,8 +489,9 @@ impl Caller {
             claimed => {
                 let room = AUTHOR_LIMIT.saturating_sub(identity.chars().count() + 3);
                 match claimed.char_indices().nth(room) {
-                    // If the claimed name alone exceeds the limit, leave it untruncated so that
-                    // validation still rejects it.
+                    // The client's name is normally truncated to make room for the identity. A name
+                    // that is too long by itself must fail validation instead, so return that name
+                    // unchanged.
                     Some(_) if claimed.chars().count() > AUTHOR_LIMIT => claimed.to_owned(),
                     Some((end, _)) => format!("{} ({identity})", &claimed[..end]),
                     None => format!("{claimed} ({identity})"),

@@ -14,8 +14,8 @@ pub enum RequiredAccess {
     InAnyNamespace(Role),
     /// The caller must have the role in the namespace named in the request.
     InNamespace(Role),
-    /// The caller must have the role in the request's namespace, or present the signal token of the
-    /// target resource. The handler performs the check.
+    /// The caller needs either this role in the request's namespace, or the secret token from the
+    /// target resource's signal URL. The RPC handler checks this, not the authentication layer.
     RoleOrResourceToken(Role),
     /// The caller must have the role in all namespaces.
     InAllNamespaces(Role),
@@ -87,7 +87,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
         "anneal.v1.Signals",
         &[
             ("Send", RoleOrResourceToken(Operator)),
-            // Agent metadata contains deployment inputs, which may be secret.
+            // Returns the metadata for a server's deployment agent. The viewer role is not enough,
+            // because the metadata contains deployment inputs, which may be secret.
             ("Metadata", RoleOrResourceToken(Operator)),
             ("ClearHook", InNamespace(Operator)),
         ],
@@ -140,8 +141,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     (
         "anneal.v1.Namespaces",
         &[
-            // Requires a cluster-wide administrator, because a policy also restricts the
-            // administrators of its namespace.
+            // A namespace's policy also restricts that namespace's administrators. They must not be
+            // able to change the policy, so a cluster-wide administrator is required.
             ("SetPolicy", InAllNamespaces(Admin)),
             ("UnsetPolicy", InAllNamespaces(Admin)),
             ("Get", InNamespace(Viewer)),
@@ -172,7 +173,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("List", InNamespace(Viewer)),
         ],
     ),
-    // A client needs the issuers before it can authenticate.
+    // Public, because a client must fetch the list of OIDC issuers before it can sign in.
     ("anneal.v1.SignOn", &[("Issuers", Public)]),
     (
         "anneal.v1.Webhooks",
@@ -187,8 +188,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     ),
     (
         "anneal.worker.v1.Workers",
-        // A worker's types can be used in any namespace, so the worker receives secrets from all
-        // namespaces.
+        // A worker implements resource types that stacks in any namespace can use. The worker can
+        // thus receive secrets from every namespace, and needs the role in all of them.
         &[("Serve", InAllNamespaces(Operator))],
     ),
     (

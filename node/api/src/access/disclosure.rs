@@ -16,10 +16,11 @@ use crate::status::to_status;
 /// The secrets that a response may contain. Each level includes the previous one.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Disclosure {
-    /// No secrets. Applies to every caller below the operator role, regardless of flags.
+    /// The response contains no secrets. A caller without the operator role always gets this level,
+    /// whichever flags the request sets.
     Redacted,
-    /// Secrets that a resource type generates, such as random strings and signal tokens. These
-    /// values are flagged as sensitive so that clients can avoid displaying them.
+    /// Reveals the secrets that resources generate, such as random strings and signal tokens. The
+    /// response flags these values as sensitive, so that clients can avoid displaying them.
     Generated,
     /// Also reveals values that are computed from hidden parameters, while the parameters
     /// themselves stay masked. This is Heat's behaviour, which a request selects with

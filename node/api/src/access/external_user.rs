@@ -92,7 +92,8 @@ impl ExternalUser {
         format!("{BEARER}{}", self.token).parse().ok()
     }
 
-    /// Delegates the user's permissions to the cluster.
+    /// Obtains credentials from the identity service, such as a Keystone trust, with which the
+    /// cluster can act on this user's behalf.
     ///
     /// # Errors
     ///
@@ -101,8 +102,8 @@ impl ExternalUser {
         self.identities.delegate(&self.token).await
     }
 
-    /// Returns `true` if the permissions that this user can delegate to a stack are restricted to a
-    /// namespace other than `namespace`.
+    /// Returns `true` if this user's credentials cannot be delegated to a stack in `namespace`,
+    /// because they are valid only for a different namespace.
     ///
     /// # Errors
     ///

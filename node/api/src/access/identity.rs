@@ -1,8 +1,11 @@
-//! Decides which credentials belong to the same person, so that nobody approves their own plan.
+//! Decides which credentials belong to the same person, so that nobody can approve their own plan.
 //!
-//! Tokens and certificates are compared by name, so a renewed credential keeps its identity. A token
-//! that a namespace administrator creates counts as that administrator. Only a cluster-wide
-//! administrator, who could also lift the policy, creates new identities.
+//! Tokens and certificates are compared by name, so renewing a credential does not change the
+//! identity.
+//!
+//! A token created by a namespace administrator has that administrator's identity, and so cannot
+//! act as a second approver. Only a cluster-wide administrator can create new identities. That
+//! administrator could remove the approval policy anyway.
 
 use anneal_statemachine::access::Role;
 use anneal_store::replica::Replica;
@@ -17,11 +20,12 @@ use super::{
 /// Header in which a member forwards the encoded [`Identity`] of its caller to the leader.
 pub(crate) const FORWARDED_IDENTITY: &str = "anneal-identity-bin";
 
-/// The authenticated identity of a caller. The author that a client claims has no influence.
+/// The identity of a caller, as established by authentication. Independent of the author name in a
+/// request, which the client can choose freely.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct Identity {
-    /// Identifies the person. The key is the same for all their credentials, and is empty for an
-    /// unauthenticated caller. Keys are persisted.
+    /// A stable identifier for the user, which is the same whichever credential the user presents.
+    /// Empty for an unauthenticated caller. This value is persisted.
     #[prost(string, tag = "1")]
     pub(crate) key: String,
     /// Describes the credential in listings and in the audit log.

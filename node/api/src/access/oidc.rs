@@ -41,8 +41,8 @@ pub(super) fn parse_grant(text: &str) -> Result<Grant, String> {
     })
 }
 
-/// Converts an OIDC error to a gRPC status. An unreachable issuer is reported as retryable, because
-/// another member may already have the signing key.
+/// Converts an OIDC error to a gRPC status. An unreachable issuer yields `Unavailable`, so that the
+/// client retries. Another cluster member may have the issuer's signing key cached.
 pub fn to_status(error: Error) -> Status {
     match error {
         Error::Rejected(reason) => unauthenticated(&reason),

@@ -13,8 +13,9 @@ fn resolve_namespace(text: &str) -> Result<&str, Status> {
     namespace(text).map_err(crate::status::to_status)
 }
 
-/// The caller of an admitted request and the permission that the RPC requires. Stored in the
-/// request's extensions.
+/// Shows that a request has passed the authentication layer. Holds the caller and the permission
+/// that the RPC requires, so that the handler can finish the authorization. Stored in the request's
+/// extensions.
 #[derive(Clone, Debug)]
 pub struct Permit {
     pub(crate) caller: Caller,

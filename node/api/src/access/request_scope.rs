@@ -2,7 +2,8 @@
 
 use anneal_proto::v1;
 
-/// A request whose contents determine whether the caller is authorized.
+/// Exposes the fields of a gRPC request that authorization checks need, such as the target
+/// namespace and whether secrets are requested.
 pub(crate) trait RequestScope {
     /// Returns the namespace as the client wrote it, where an empty string means the default
     /// namespace. Returns `None` if the request concerns no namespace or all namespaces.
@@ -15,8 +16,8 @@ pub(crate) trait RequestScope {
         false
     }
 
-    /// Whether the request sets `hide_values_only`. As in Heat, the response then masks the hidden
-    /// parameters themselves, but reveals values that are computed from them.
+    /// Whether the request sets `hide_values_only`, which selects Heat's weaker masking. Hidden
+    /// parameters are masked, but values computed from them are shown.
     fn hides_values_only(&self) -> bool {
         false
     }

@@ -11,8 +11,8 @@ use anneal_statemachine::id::{ResourceId, Text};
 /// Maximum number of nodes in a graph. A larger graph would not be readable on one screen.
 const MAX_NODES: usize = 120;
 
-/// Builds the graph that a stack's overview displays. Call `path` for every resource before
-/// registering any resource type.
+/// Builds the dependency graph that a stack's overview displays. Call `path` for all resources
+/// before the first call of `intern_type`.
 pub(super) struct GraphBuilder {
     /// Whether each resource gets its own node.
     is_unfolded: bool,

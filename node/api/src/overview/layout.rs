@@ -23,9 +23,9 @@ use super::{
     position,
 };
 
-/// Number of resources to read each time the state lock is acquired. One batch blocks writers for a
-/// few milliseconds. Smaller batches would let a busy writer delay the reader by several seconds in
-/// total.
+/// Number of resources to read per acquisition of the state lock. A batch of this size blocks
+/// writers for a few milliseconds. Smaller batches would mean waiting for the lock more often,
+/// which adds up to several seconds under heavy writes.
 const READ_BATCH_SIZE: usize = 50_000;
 
 /// A stack's graph with the position of each node.
@@ -45,9 +45,9 @@ pub(super) struct StackLayout {
 struct LayoutVersion {
     revision: Revision,
     resources: u64,
-    /// The current log index while a stack change is being applied over several log entries, and
-    /// `None` otherwise. Any of those entries can alter the graph, so each must invalidate the
-    /// cached layout.
+    /// `Some(log index)` while a change to the stack is only partly applied, because the change
+    /// spans several log entries. Each of those entries can alter the graph, and including the
+    /// index invalidates the cached layout every time.
     pending_change_index: Option<u64>,
 }
 
@@ -93,7 +93,8 @@ impl StackLayout {
             != Some(self.version)
     }
 
-    /// Returns whether recomputing the layout now would exceed the CPU share set by `IDLE_RATIO`.
+    /// Returns whether it is too early to recompute the layout. To limit CPU usage, a layout is
+    /// kept for `IDLE_RATIO` times as long as it took to compute.
     pub(super) fn is_recent(&self) -> bool {
         self.computed_at.elapsed() < IDLE_RATIO * self.compute_time
     }
@@ -153,9 +154,9 @@ fn build_graph(replica: &Replica, stack: StackId) -> Graph {
     if !builder.is_unfolded() {
         ids.sort_unstable();
     }
-    // `visible` lists the resources to display, each with the id of its grouping path.
-    // `definitions` pairs each resource's definition digest with its index in `visible`, for
-    // looking up the resource types afterwards.
+    // `visible` holds `(resource, path id)` for each resource to display. The path determines the
+    // graph node into which the resource is grouped. `definitions` holds `(definition digest, index
+    // in visible)`, from which the resource types are looked up afterwards.
     let mut visible: Vec<(ResourceId, u32)> = Vec::with_capacity(ids.len());
     let mut definitions: Vec<(Digest, usize)> = Vec::with_capacity(ids.len());
     for batch in ids.chunks(READ_BATCH_SIZE) {
@@ -199,8 +200,9 @@ fn ids_by_name(replica: &Replica, stack: StackId) -> Vec<ResourceId> {
     }
 }
 
-/// Looks up the resource type of each `(definition digest, index)` pair, and returns the type id at
-/// that index of the result. An entry is `None` if the definition has since been removed.
+/// Looks up the type of each resource from its definition. For a pair `(digest, i)` in
+/// `definitions`, element `i` of the result is the interned id of the type. The element is `None`
+/// if the definition no longer exists.
 fn resolve_types(
     replica: &Replica,
     mut definitions: Vec<(Digest, usize)>,

@@ -61,8 +61,9 @@ type SharedCacheEntry = Arc<tokio::sync::Mutex<CachedOverview>>;
 #[derive(Default)]
 struct CachedOverview {
     layout: Option<StackLayout>,
-    /// Whether the outdated layout has been served once. If so, the next request recomputes the
-    /// layout.
+    /// Recomputing the graph layout of a large stack is slow, so one request may be answered with
+    /// the outdated layout. This flag is set after that request, and makes the next request
+    /// recompute the layout.
     served_stale: bool,
     rendered: Option<RenderedOverview>,
 }
@@ -144,9 +145,10 @@ impl CachedOverview {
             Some(layout) if !layout.is_outdated(replica) => {
                 Some(render_layout(layout, replica, index))
             }
-            // Reuse the outdated layout, because recomputation is rate-limited. Give the overview
-            // the layout's old log index instead of the current index. The overview then counts as
-            // stale, and is rendered again later even if no new log entry arrives.
+            // The layout is outdated, but the rate limit does not allow recomputing it yet. Render
+            // with the old layout, and label the result with that layout's log index. The old index
+            // marks the overview as stale, so a later request renders again even if nothing else
+            // changes.
             Some(layout) if layout.is_recent() => {
                 Some(render_layout(layout, replica, layout.index))
             }

@@ -37,7 +37,8 @@ impl PhaseCounter {
         }
     }
 
-    /// Returns the listed resources, most urgent first.
+    /// Returns the unconverged resources that the overview shows by name. Resources that need an
+    /// operator's attention come first.
     pub(super) fn notable(mut self) -> Vec<v1::Notable> {
         self.listed
             .sort_by_key(|(phase, name, _)| (urgency(*phase), name.clone()));

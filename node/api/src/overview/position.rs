@@ -95,8 +95,8 @@ mod tests {
 
     #[test]
     fn dependencies_are_placed_above_and_nodes_do_not_overlap() {
-        // Node 0 is isolated. 1 and 2 require 3, which requires 4. 5 and 6 form a cycle, as folded
-        // nodes can.
+        // Node 0 has no edges. Nodes 1 and 2 depend on 3, which depends on 4. Nodes 5 and 6 form a
+        // cycle, which can happen when several resources are merged into one node.
         let edges = [(1, 3), (2, 3), (3, 4), (5, 6), (6, 5)];
         let places = compute_positions(7, &edges);
         assert_eq!(places.len(), 7);

@@ -48,9 +48,9 @@ impl OverviewCache {
             changed = loop {
                 match changes.recv().await {
                     Ok(changes) if changes.all => break None,
-                    // Skip a change that names no stack, but only while no layout is prefetched. A
-                    // prefetched stack must be checked after every change, because it can shrink or
-                    // disappear without being listed in `names`.
+                    // Ignore a notification that lists no stack, unless some layouts are
+                    // prefetched. A stack can shrink or be deleted without appearing in
+                    // `changes.names`, so prefetched stacks are checked on every notification.
                     Ok(changes) if changes.names.is_empty() && prefetched.is_empty() => {}
                     Ok(changes) => break Some(changes.names.keys().copied().collect()),
                     Err(RecvError::Lagged(_)) => break None,
@@ -60,7 +60,9 @@ impl OverviewCache {
         }
     }
 
-    /// Returns the changed stacks that need a new layout, and records them as prefetched.
+    /// Returns the large stacks whose graph layout should be computed in the background now, and
+    /// adds them to `prefetched`. Considers the stacks in `changed`, or all stacks if `changed` is
+    /// `None`.
     fn stacks_to_prefetch(
         &self,
         state: &StateMachine,

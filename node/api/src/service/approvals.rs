@@ -22,7 +22,8 @@ use crate::{
 };
 
 impl Api {
-    /// Returns a page of a stack's held actions, in the order in which their objects were created.
+    /// Returns a page of the stack's actions that are waiting for approval, ordered by when their
+    /// objects were created.
     pub(super) async fn held_page(
         &self,
         message: &v1::ListHeldRequest,
@@ -78,8 +79,8 @@ impl Api {
         let command = |request, stack| {
             self.replica.read(|state| {
                 let approval = still_held(state, stack, &message.actions);
-                // A retried request finds nothing to approve, because its first attempt has already
-                // released the actions. Report a change in that case too.
+                // If this request is a retry, its first attempt has already approved the actions,
+                // and `approval` is empty. The client must still get `changed = true`.
                 changed =
                     approval != Approval::default() || state.request_outcome(request).is_some();
                 CommandKind::Approve {

@@ -19,9 +19,9 @@ impl Api {
         let checked = self.check_result(observer.check(stack).await).await?;
         operations::record_check(self, message, &checked).await;
         let mut reply = check_reply(checked);
-        // If this cluster replaces a lost cluster, objects that the lost cluster created may be
-        // missing from the state. Search for them only while this cluster is paused. A running
-        // cluster has already adopted them, or soon will.
+        // After disaster recovery, the previous cluster may have created objects that this
+        // cluster's state does not record. Search for such leftover objects only while this cluster
+        // is paused. Once running, the cluster adopts them by itself.
         if self.replica.read(StateMachine::is_paused) {
             let found = find_leftovers(&self.submitter, stack, &message.name).await;
             let found = found.map_err(to_status)?;

@@ -105,8 +105,9 @@ impl Cluster for Api {
         &self,
         request: Request<v1::UpgradeRequest>,
     ) -> Result<Response<v1::UpgradeReply>, Status> {
-        // Check before forwarding. An outdated leader would not recognize this RPC, whereas this
-        // member can tell the client which members need an upgrade.
+        // Check locally that an upgrade is possible, before forwarding the request to the leader. A
+        // leader on an old release would only reject the RPC as unknown. This member can instead
+        // report which members need a newer release.
         begin_read(&self.replica, false).await?;
         self.replica
             .next_level()
@@ -177,8 +178,9 @@ impl Cluster for Api {
             forward_without_timeout
         );
         let id = self.find_member(&message).await?.id;
-        // Drain the member first. Its engine's lease stays valid after the removal, so the engine
-        // could otherwise be assigned work whose results would never arrive.
+        // Drain the member first, so that no new work is assigned to its engine. The engine's lease
+        // outlives the removal, so the engine could otherwise get work that it can never report
+        // back.
         let was_drained = self.replica.read(|state| state.drained().contains(&id));
         if !was_drained && let Err(error) = self.drain_member(&message, true).await {
             // Remove the member anyway, because older feature levels do not support draining.
@@ -244,8 +246,9 @@ impl Cluster for Api {
         let membership = self.replica.membership();
         let unreachable = self.unreachable_without_leader().await;
         let engines = self.replica.read(|state| {
-            // Hide the expired engine of a removed member, unless resources remain on its host. The
-            // operator then needs to see the host in order to run `anneal engine forget`.
+            // Hide an engine if its lease has expired and its member has left the cluster. Keep
+            // showing the engine while resources remain on its host, because the operator must then
+            // run `anneal engine forget` for that host.
             let is_relevant = |view: &EngineView<'_>| {
                 view.row.lease != LeaseState::Expired
                     || membership.get_node(&view.engine.member).is_some()
@@ -479,7 +482,8 @@ impl Api {
         }))
     }
 
-    /// Collects each member's version, feature level support and alarms.
+    /// Queries each cluster member for its software version, the feature levels that it supports,
+    /// and its active alarms.
     async fn releases(&self, feature_level: u32) -> (Vec<v1::MemberRelease>, Vec<v1::Alarm>) {
         let mut members = self.replica.releases().await;
         let mut alarms = Vec::new();

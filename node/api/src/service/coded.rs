@@ -41,7 +41,8 @@ pub(super) fn stack_reason(details: &[v1::CodedMessage]) -> String {
     append_message(details, LIST_SEPARATOR)
 }
 
-/// Renders one entry of an explanation.
+/// Formats one reason why a stack has not converged as human-readable text. The reason concerns
+/// either the whole stack or a single resource.
 pub(super) fn explained_reason(reason: &v1::Reason) -> String {
     if reason.is_about_stack {
         return stack_reason(&reason.messages);

@@ -66,8 +66,9 @@ fn has_attribute(state: &StateMachine, instance: InstanceId, name: &str) -> bool
     })
 }
 
-/// Returns the server's physical id, and the deployments in its namespace that may target it. A
-/// replaced deployment counts until it is deleted, because it may have a config to run on `DELETE`.
+/// Returns the server's physical id, and the software deployments in the same namespace that may
+/// target the server. Includes deployments that were replaced but not yet deleted, because they may
+/// still have to run a script for the `DELETE` action.
 fn deployments_of(
     state: &StateMachine,
     server: InstanceId,
@@ -78,8 +79,8 @@ fn deployments_of(
     let targeting = state.instances_targeting(target);
     let deployments = targeting
         .filter(|other| state.namespace_of(*other) == Some(namespace))
-        // Also search the server's dependents, because deployments stored by an earlier release are
-        // missing from the index behind `instances_targeting`.
+        // `instances_targeting` uses an index that lacks deployments stored by older releases. Find
+        // those among the resources that depend on the server.
         .chain(state.dependent_instances(server))
         .chain(standalone_deployments(state, namespace, &id))
         .filter(|other| has_attribute(state, *other, DEPLOYMENTS))

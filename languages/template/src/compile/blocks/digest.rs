@@ -1,5 +1,5 @@
-//! Computes the digests that identify the inputs of a block. These digests never leave the process,
-//! so their encoding may change between builds.
+//! Computes the digests with which incremental compilation detects changed inputs. The digests are
+//! never stored or sent to another process, so their encoding may change between builds.
 
 use std::fmt::{self, Debug, Write};
 

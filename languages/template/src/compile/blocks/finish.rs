@@ -1,5 +1,6 @@
-//! Completes an incremental compilation. Checks that every skipped block is still up to date, and
-//! builds the index that lets the next compilation skip blocks.
+//! The last phase of an incremental compilation. Verifies that the nested templates and group
+//! members that were skipped are really unchanged. Then builds the index that tells the next
+//! compilation what can be skipped.
 
 use std::sync::Arc;
 
@@ -10,8 +11,9 @@ use anneal_definition::{CompileIndex, Compiled, CompiledResource, Incremental, I
 use super::index::{BlockIndex, ResourceSummary};
 use super::{Block, BlockId, Blocks};
 
-/// Number of resources after a skipped dependency that are compared with the next dependency. A
-/// longer scan would cost more than a lookup.
+/// Dependencies are often listed in the same order as the resources of a skipped block.
+/// `Depths::deepest` therefore scans this many resources after its previous match before falling
+/// back to a lookup by name. A longer scan would cost more than the lookup.
 const LOOKAHEAD_RESOURCES: usize = 8;
 
 /// The depth of each compiled resource: the length of its longest dependency chain, including the
@@ -39,8 +41,10 @@ impl<'r> Depths<'r> {
         found
     }
 
-    /// Returns the greatest depth among `names`. A group lists its members in name order, so most
-    /// members are found right after the previous member.
+    /// Returns the length of the longest dependency chain that starts at any resource in `names`.
+    ///
+    /// `names` often lists group members in sorted order. To save lookups, each search first tries
+    /// the few resources that follow the previous match.
     fn deepest<'n>(&self, names: impl Iterator<Item = &'n str>, blocks: &Blocks) -> Option<u32> {
         let mut following: &[ResourceSummary] = &[];
         let depths = names.filter_map(|name| {
@@ -73,8 +77,9 @@ impl Blocks {
         mut compiled: Compiled,
         input: &Input<'_>,
     ) -> Result<Incremental, Vec<BlockId>> {
-        // Skip no blocks if a nested template has warnings. Warnings from loading a template are
-        // reported only for its first instance, so skipping instances could change the warnings.
+        // Disable incremental compilation if a nested template has warnings, or if the list of
+        // warnings may be truncated. A template file's warnings are reported only for its first
+        // use, so skipping some uses could change the warnings.
         let is_nested = |warning: &Problem| input.files.contains_key(&*warning.source);
         let warnings = &compiled.warnings;
         if warnings.len() >= input.limits.problems || warnings.iter().any(is_nested) {
@@ -92,8 +97,9 @@ impl Blocks {
         }
         let earlier = self.earlier.as_ref().filter(|_| has_skipped);
         let removed = earlier.map(|earlier| self.removed(earlier, &depths));
-        // Build no index while a nested template or group cannot be expanded yet. The stack keeps
-        // the existing resources of that template or group, and the index would be missing them.
+        // The index for the next incremental compilation must list all resources of the stack. A
+        // nested template or group that cannot be expanded yet keeps its existing resources, which
+        // this compilation has not seen. Build no index in that case.
         let index = (compiled.awaiting.is_empty()).then(|| self.into_index(&depths));
         if has_skipped {
             let depths = depths.depths;
@@ -106,10 +112,12 @@ impl Blocks {
         })
     }
 
-    /// Returns whether `block` was skipped although its earlier results are no longer valid.
+    /// Returns whether `block` was skipped by mistake, because its results from the earlier
+    /// compilation are no longer valid.
     ///
-    /// Comparing dependency depths also detects cycles through skipped blocks. If no block is
-    /// stale, every resource is deeper than all its dependencies, which is impossible in a cycle.
+    /// The checks include the depth of each dependency: the length of its longest dependency chain.
+    /// This also catches new cycles through skipped blocks. With unchanged depths, every resource
+    /// is deeper than its dependencies, which is impossible in a cycle.
     fn is_stale(&self, block: &Block, depths: &Depths<'_>) -> bool {
         let mut dependencies = block.summary.dependency_depths.iter();
         block.is_skipped()
@@ -175,7 +183,8 @@ impl Blocks {
     }
 }
 
-/// Sorts `resources` as a full compilation does, because the order is part of a plan's id.
+/// Sorts the result of an incremental compilation into the order that a full compilation would
+/// produce. The order affects the plan's id, which must be the same in both cases.
 fn in_full_order(resources: Vec<CompiledResource>, depths: Vec<u32>) -> Vec<CompiledResource> {
     fn key((resource, depth): &(CompiledResource, u32)) -> (bool, u32, &str) {
         (resource.definition.is_none(), *depth, &resource.name)

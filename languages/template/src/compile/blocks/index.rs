@@ -18,9 +18,11 @@ const MEMBERS_PER_BLOCK: u64 = 64;
 /// Estimated memory usage of a name in a collection, in bytes, excluding its characters.
 const NAME_BYTES: usize = 48;
 
-/// Returns the index of the range of `MEMBERS_PER_BLOCK` member numbers (a "run") that contains the
-/// member `name`. A name looks like `7` or `7-1f0c9a2e`. The ranges are fixed, so removing a member
-/// affects only its own run.
+/// Returns the *run* to which the group member `name` belongs. A run is a fixed range of
+/// `MEMBERS_PER_BLOCK` member numbers: 0 to 63 form run 0, and so on. Removing a member therefore
+/// affects no other run.
+///
+/// The member number is the start of the name, as in `7` or `7-1f0c9a2e`.
 pub(crate) fn member_run(name: &str) -> Option<u64> {
     let digits = name.bytes().take_while(u8::is_ascii_digit).count();
     Some(name[..digits].parse::<u64>().ok()? / MEMBERS_PER_BLOCK)
@@ -46,7 +48,8 @@ impl BlockId {
     }
 }
 
-/// A map that finds a block by its id, or by the name of one of its resources.
+/// Stores a value per block, the unit that incremental compilation can skip. A value can be looked
+/// up by block id, or by the name of any resource in the block.
 #[derive(Default)]
 pub(super) struct BlockMap<T>(BTreeMap<Arc<str>, BTreeMap<Option<u64>, T>>);
 
@@ -60,7 +63,8 @@ impl<T> BlockMap<T> {
         self.0.get(&id.prefix)?.get(&id.run)
     }
 
-    /// Returns the block that [contains](BlockId::contains) `name`.
+    /// Returns the value stored for the block that [contains](BlockId::contains) the resource
+    /// `name`.
     pub(super) fn owner(&self, name: &str) -> Option<&T> {
         name.match_indices('/').find_map(|(at, _)| {
             let (prefix, rest) = name.split_at(at + 1);
@@ -69,7 +73,7 @@ impl<T> BlockMap<T> {
         })
     }
 
-    /// Returns the blocks whose own prefix starts with `prefix`.
+    /// Returns the entries for all blocks at or below the path `prefix`, such as `web/`.
     pub(super) fn below(&self, prefix: &str) -> impl Iterator<Item = (BlockId, &T)> {
         let bounds = (Bound::Included(prefix), Bound::Unbounded);
         let following = self.0.range::<str, _>(bounds);
@@ -83,19 +87,22 @@ impl<T> BlockMap<T> {
     }
 }
 
-/// A record of how a block was expanded: digests of the inputs, and every result except the
-/// resources themselves. A later compilation uses the record to skip the block.
+/// The saved result of compiling a block (a nested template, or a range of group members). Holds
+/// digests of the block's inputs, and all results except the resources themselves. If the digests
+/// still match, a later compilation skips the block and uses this record.
 #[derive(Clone, Default)]
 pub(crate) struct Expansion {
     pub(crate) key: Digest,
-    /// Digest of the source positions outside the block that `custom_checks` can refer to. A block
-    /// with such checks is recompiled if these positions change.
+    /// The saved `custom_checks` contain source positions, some of them outside the block. This
+    /// digest covers those outside positions. If the digest changes, a block with such checks is
+    /// recompiled.
     pub(crate) location: Digest,
     pub(crate) files: Vec<String>,
-    /// The root template's parameters that are used in the provider configuration of the block's
-    /// group members.
+    /// For a block of group members, the root template's parameters that the members' provider
+    /// configuration uses.
     pub(crate) parameters: BTreeSet<String>,
-    /// The names of the outside resources that the block's definitions reference.
+    /// The resources outside this block that its resources reference with `get_attr` or
+    /// `get_resource`.
     pub(crate) referenced: BTreeSet<String>,
     pub(crate) types: BTreeSet<Arc<str>>,
     pub(crate) custom_checks: Vec<CustomCheck>,
@@ -110,21 +117,25 @@ pub(crate) struct Expansion {
     pub(crate) compiled_bytes: usize,
 }
 
-/// The data that later compiler passes need about a block. When the block is skipped, the passes
-/// use this summary instead of the block's resources.
+/// A compact description of the resources in a block (a nested template, or a range of group
+/// members). If incremental compilation skips the block, later compiler passes read this summary in
+/// place of the resources.
 #[derive(Clone, Default)]
 pub(super) struct Summary {
     pub(super) expansion: Expansion,
     pub(super) context: Digest,
     /// Sorted by name.
     pub(super) resources: Vec<ResourceSummary>,
-    /// The names of the outside resources on which the block depends. Recorded before later passes
-    /// add the definitions of composites and the implicit dependencies.
+    /// The resources outside this block that its resources depend on. Recorded right after
+    /// expansion, so the set excludes what later passes add: implicit dependencies, and those of
+    /// the resources that represent nested templates and groups.
     pub(super) needed: BTreeSet<String>,
-    /// The block's references to the attributes and ids of resources outside the block.
+    /// The `get_attr` and `get_resource` references that lead from this block's resources to
+    /// resources outside the block.
     pub(super) requests: BTreeSet<Reference>,
-    /// The depth in the dependency graph of each outside resource on which the block depends after
-    /// all passes have run. `None` if the stack does not declare the name.
+    /// Maps each dependency outside the block to its depth: the length of its own longest
+    /// dependency chain. Includes dependencies added by later compiler passes. The depth is `None`
+    /// if the stack has no such resource.
     pub(super) dependency_depths: BTreeMap<String, Option<u32>>,
     /// Estimated memory usage.
     pub(super) bytes: usize,
@@ -135,12 +146,14 @@ pub(super) struct ResourceSummary {
     pub(super) name: Box<str>,
     /// The length of the longest chain of dependencies that starts at the resource.
     pub(super) depth: u32,
-    /// Whether the resource is enabled, is not a composite, and has no dependent in the block.
+    /// Whether no other resource in the block depends on this resource. Always false for disabled
+    /// resources, nested templates and groups.
     pub(super) is_final: bool,
 }
 
 impl Summary {
-    /// Returns the resource `name`, followed by the block's remaining resources.
+    /// Returns the tail of the name-sorted `resources` list, starting at the resource `name`.
+    /// Returns `None` if the block has no such resource.
     pub(super) fn resources_from(&self, name: &str) -> Option<&[ResourceSummary]> {
         let at = self.resources.binary_search_by(|it| (*it.name).cmp(name));
         at.ok().map(|at| &self.resources[at..])
@@ -171,7 +184,8 @@ fn names_bytes<'n>(names: impl Iterator<Item = &'n str>) -> usize {
     names.map(|name| NAME_BYTES + name.len()).sum()
 }
 
-/// The reusable blocks of a compilation, and the names of all other resources.
+/// The data that a compilation saves for the next incremental compilation: file digests, a summary
+/// of each block that can be skipped, and the names of the resources outside those blocks.
 #[derive(Default)]
 pub(super) struct BlockIndex {
     pub(super) files: BTreeMap<String, Digest>,

@@ -1,6 +1,10 @@
-//! Lets the compiler passes that run after expansion work with skipped blocks. A skipped block has
-//! no compiled resources, so a pass reads the block's summary instead. Each pass also hashes its
-//! effect on a block into the block's context, which later shows whether skipping was valid.
+//! Adapts the compiler passes that follow expansion to incremental compilation.
+//!
+//! An unchanged block (a nested template, or a range of group members) is skipped, and so has no
+//! compiled resources. A pass reads the block's saved summary instead.
+//!
+//! Each pass also hashes the changes that it would make to a block into the block's `context`. If
+//! that digest differs from the earlier compilation, the block must be compiled after all.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -16,9 +20,10 @@ use super::index::{ResourceSummary, Summary};
 use super::{Block, Blocks, Hasher};
 use crate::implicit::{ImplicitRules, Resource};
 
-/// The references to attributes and ids that cross a block boundary, by block index. `outgoing`
-/// holds a block's references to outside resources, and `incoming` holds the references from
-/// outside to the block's resources.
+/// The `get_attr` and `get_resource` references that enter or leave each block, the unit that
+/// incremental compilation can skip. Both maps are keyed by block index. `outgoing` holds the
+/// references that a block's resources make, and `incoming` holds the references to those
+/// resources.
 #[derive(Default)]
 pub(crate) struct Requests {
     outgoing: BTreeMap<usize, BTreeSet<Reference>>,
@@ -39,8 +44,9 @@ impl Requests {
         if source == target {
             return;
         }
-        // An incoming reference can change only the definition of a nested template or group, so
-        // ignore the reference if the target block contains neither.
+        // Being referenced does not change an ordinary resource. Only nested templates and groups
+        // are affected, because they provide just the referenced attributes. If the target block
+        // contains neither, do not record the reference for that block.
         let target = target.filter(|at| blocks.list[**at].summary.expansion.has_composites);
         for (block, requests) in [(source, &mut self.outgoing), (target, &mut self.incoming)] {
             if let Some(block) = block {
@@ -59,14 +65,15 @@ fn skipped<'b>(blocks: impl IntoIterator<Item = &'b Block>) -> impl Iterator<Ite
 }
 
 impl Blocks {
-    /// Returns the names of the outside resources that skipped blocks reference. Considers only the
-    /// blocks at index `first` or later.
+    /// For each skipped block in `self.list[first..]`, yields the names of the resources outside
+    /// the block that its resources reference.
     pub(crate) fn referenced_since(&self, first: usize) -> impl Iterator<Item = &String> {
         skipped(&self.list[first..]).flat_map(|it| &it.expansion.referenced)
     }
 
-    /// Hashes the `settings` inherited from a nested template or group into the context of each
-    /// block at index `first` or later. A change in the settings then invalidates those blocks.
+    /// Records that the blocks in `self.list[first..]` inherit `settings` from their enclosing
+    /// template or group. The settings are added to each block's `context` digest, so changing them
+    /// forces the block to be recompiled.
     pub(crate) fn inherit_since(&mut self, first: usize, settings: &impl Debug) {
         if first < self.list.len() {
             let digest = Hasher::default().add(settings).finish();
@@ -76,16 +83,18 @@ impl Blocks {
         }
     }
 
-    /// Marks the blocks at index `first` or later as not reusable, so that they must be compiled.
+    /// Prevents incremental compilation from skipping the blocks in `self.list[first..]`.
     pub(crate) fn reject_since(&mut self, first: usize) {
         for block in &mut self.list[first..] {
             block.is_rejected = true;
         }
     }
 
-    /// Stores the resource names and dependencies of each block that was not skipped in the block's
-    /// summary. Must be called after nested templates and groups are expanded, but before they get
-    /// their own definitions.
+    /// Saves the names and dependencies of the compiled resources in their blocks' summaries, so
+    /// that a later compilation can skip those blocks.
+    ///
+    /// Call this after expansion, but before `join` adds the definitions that represent nested
+    /// templates and groups.
     pub(crate) fn record_resources(&mut self, resources: &[CompiledResource]) {
         for block in &mut self.list {
             let Some(own) = block.range.clone().map(|range| &resources[range]) else {
@@ -110,20 +119,22 @@ impl Blocks {
         self.skipped_from(name)?.first()
     }
 
-    /// Returns the skipped resource `name`, followed by the remaining resources of its block.
+    /// If the resource `name` is in a skipped block, returns that block's resource summaries from
+    /// `name` to the end. Otherwise, returns `None`.
     pub(super) fn skipped_from(&self, name: &str) -> Option<&[ResourceSummary]> {
         let block = &self.list[*self.by_id.owner(name)?];
         skipped([block]).next()?.resources_from(name)
     }
 
-    /// Returns whether a skipped block declares the resource `name`.
+    /// Returns whether the resource `name` exists, but was skipped as unchanged by this incremental
+    /// compilation.
     pub(crate) fn is_skipped(&self, name: &str) -> bool {
         self.skipped_resource(name).is_some()
     }
 
-    /// Returns two lists of names for the skipped blocks under the path `prefix`: the resources on
-    /// which nothing else in their block depends, and the outside resources on which the blocks
-    /// depend.
+    /// Returns `(last, needed)` for the skipped blocks under the path `prefix`. `last` names the
+    /// resources that have no dependents within their block. `needed` names the resources outside
+    /// each block that the block depends on.
     pub(crate) fn final_and_needed(&self, prefix: &str) -> (Vec<&str>, Vec<&str>) {
         let (mut last, mut needed) = (Vec::new(), Vec::new());
         for summary in skipped(self.by_id.below(prefix).map(|(_, at)| &self.list[*at])) {
@@ -134,7 +145,8 @@ impl Blocks {
         (last, needed)
     }
 
-    /// Returns the references from skipped blocks to the attributes and ids of outside resources.
+    /// Returns the `get_attr` and `get_resource` references made by the resources that incremental
+    /// compilation skipped. Excludes references within the same block.
     pub(crate) fn skipped_requests(&self) -> impl Iterator<Item = &Reference> {
         skipped(&self.list).flat_map(|summary| &summary.requests)
     }
@@ -152,9 +164,11 @@ impl Blocks {
         }
     }
 
-    /// Makes incremental compilation account for implicit dependencies. Hashes all resources that
-    /// can be the target of such a dependency into the context of each block that can depend on
-    /// them. A block that contains a possible target is never skipped.
+    /// Ensures that skipping a block cannot lose an implicit dependency.
+    ///
+    /// A block that contains a possible target of such a dependency is never skipped. A block that
+    /// contains a possible dependent gets all targets hashed into its `context`, and so is
+    /// recompiled if they change.
     pub(crate) fn record_implicit(
         &mut self,
         resources: &[CompiledResource],
@@ -182,9 +196,9 @@ impl Blocks {
         let candidates = Hasher::default().add(&candidates).finish();
         for block in dependents {
             block.context.add_bytes(&candidates);
-            // An implicit dependency rule can follow a reference and read another resource's body.
-            // If that resource is outside the block, the context digest would miss a change to the
-            // body, so the block cannot be reused.
+            // Implicit dependency rules can read the properties of referenced resources. The
+            // block's digests do not cover properties outside the block, so a change to them would
+            // go unnoticed. If a rule reads any, mark the block as not reusable.
             let reads_outside = Cell::new(false);
             let watched = |name: &str| {
                 reads_outside.set(reads_outside.get() || !block.id.contains(name));

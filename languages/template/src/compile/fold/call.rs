@@ -134,8 +134,9 @@ impl<'t> Folder<'_, 't, '_> {
                 Function::MapMerge | Function::ListConcat | Function::ListConcatUnique,
                 NodeKind::List,
             ) => self.list(node, schema),
-            // Apply the item schema to the `template` argument. A map with a single key takes the
-            // default branch, because that map may itself be a function call.
+            // Each copy of `template` becomes an item of the result, so use the item schema for
+            // that argument. A map with only one key may be a function call instead of the
+            // arguments, and is left to the last arm.
             (Function::Repeat, NodeKind::Map) if node.len() > 1 => {
                 let item = schema.and_then(PropertySchema::item_schema);
                 let arguments = self.entries(node, |name| item.filter(|_| name == "template"))?;
@@ -180,8 +181,9 @@ impl<'t> Folder<'_, 't, '_> {
         let first = lists.items().into_iter().flatten().next();
         let has_marker = first.is_some_and(|first| first.kind() == NodeKind::Null);
         let is_stored = !self.reporter.collector.has_positions(self.reporter.source);
-        // Add no marker in provider configurations or other expressions that must be constant.
-        // Their source is stored unmodified, so the marker would be lost.
+        // The leading null must also appear in the stored source, or recompiling would lose it.
+        // Provider configurations and other constant expressions are stored unmodified, so they get
+        // no marker.
         if has_marker || is_stored || self.constant.is_some() || self.place.is_in("providers") {
             return false;
         }
@@ -189,9 +191,11 @@ impl<'t> Folder<'_, 't, '_> {
         true
     }
 
-    /// Inserts a null before the arguments of `list_concat_unique`, which makes the function keep
-    /// the first of several duplicates. Arguments that are not written as a literal list are first
-    /// concatenated into a single list.
+    /// Rewrites the arguments of `list_concat_unique` from `[a, b]` to `[null, a, b]`. The null
+    /// tells the function to keep the first of several duplicates instead of the last.
+    ///
+    /// If the arguments are computed instead of written as a list, the result is `[null,
+    /// list_concat(arguments)]`.
     fn add_keep_first_marker(&self, node: NodeRef<'t>, arguments: Value) -> Result<Value, String> {
         let lists = match (arguments, node.kind()) {
             (Value::List(mut lists), NodeKind::List) => {
@@ -210,8 +214,8 @@ impl<'t> Folder<'_, 't, '_> {
         Ok(Value::List(lists))
     }
 
-    /// Warns about unquoted `params` that YAML reinterprets, because the user probably expects them
-    /// to be inserted verbatim.
+    /// Warns about unquoted values in `params`, as in `str_replace`, that YAML changes when
+    /// parsing. For example, `0644` would be inserted as `420`.
     fn warn_about_params(&mut self, arguments: NodeRef<'t>) {
         let params = arguments.get("params").and_then(NodeRef::entries);
         for misread in params
@@ -219,8 +223,8 @@ impl<'t> Folder<'_, 't, '_> {
             .flatten()
             .filter_map(|param| Misread::of(param.value))
         {
-            // Avoid a duplicate warning: `unquoted` already reports the scalars whose YAML
-            // interpretation is surprising regardless of the expected type.
+            // Some scalars look like a mistake in any context, and the method `unquoted` has
+            // already warned about those. Warn only about the others.
             if !misread.surprises(ExpectedType::Anything) {
                 let (source, path) = (self.reporter.source, self.place.text());
                 let collector = &mut *self.reporter.collector;
@@ -258,8 +262,8 @@ impl<'t> Folder<'_, 't, '_> {
             NodeKind::Null => Ok(true),
             _ => holds(branches[0], self, &mut EvaluatedConditions(conditions)),
         };
-        // Restore the counter, so that an error in the condition is never deferred until the value
-        // is needed. Heat also reports such errors immediately, while it parses the template.
+        // Errors counted in `lazy_errors` can be ignored if the value is never used. Heat always
+        // reports errors in the condition of an `if`, so remove those from the count.
         self.uses.lazy_errors = lazy_errors;
         let chosen = if is_true? { 1 } else { 2 };
         // Scan the branch that is not taken, because a later parameter change may select it.

@@ -56,9 +56,11 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Scans a function call that a condition disables, looking for scalars that must keep their
-    /// source text. `schema` describes the call's result, and also applies to arguments that become
-    /// part of the result, such as the branches of `if`.
+    /// Scans a function call in a disabled part of the template. Records the unquoted scalars that
+    /// must be stored as written, such as the file mode `0644`.
+    ///
+    /// `schema` describes the call's result. The same schema applies to arguments that end up in
+    /// the result, such as the branches of `if`.
     fn record_call(
         &mut self,
         function: Function,
@@ -94,9 +96,11 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Runs `check_verbatim` on a `get_param` call that a condition disables. The check cannot wait
-    /// until the call is enabled, because a parameter is stored only in parsed form, without its
-    /// original spelling.
+    /// Checks that YAML parsing has not altered a parameter whose exact spelling matters, such as
+    /// the file mode `0644` (see `check_verbatim`).
+    ///
+    /// This `get_param` call is disabled by a condition, but must be checked now. Only the parsed
+    /// value is stored, so the spelling is lost by the time the call is enabled.
     fn check_disabled_parameter(&mut self, entry: Entry<'t>, schema: Option<&PropertySchema>) {
         let Some(schema) = schema else { return };
         let steps = match entry.value.kind() {

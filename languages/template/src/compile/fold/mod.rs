@@ -40,7 +40,7 @@ pub(crate) enum Neighbour<'a> {
     /// The resource's type is unknown. The error has already been reported.
     Untyped,
     Typed(&'a TypeSchema),
-    /// The resource has the type [`PLACEHOLDER`].
+    /// The resource is an `OS::Heat::None` ([`PLACEHOLDER`]), which ignores its properties.
     Placeholder(&'a TypeSchema),
     /// The resource is a nested template or group.
     Composite(&'a CompositeKind),
@@ -81,15 +81,16 @@ pub(crate) struct Scope<'a> {
     pub(crate) version: Option<&'static str>,
 }
 
-/// The parameters, files and references used by the folded nodes.
+/// Collects the parameters, files and resource references that expressions use while they are
+/// evaluated at compile time.
 #[derive(Debug, Default)]
 pub(crate) struct Uses {
     pub(crate) parameters: BTreeSet<String>,
     pub(crate) files: BTreeMap<String, Arc<[u8]>>,
     pub(crate) references: BTreeSet<Reference>,
-    /// Indices of the syntax nodes whose parsed value must not be stored as is by
-    /// [`write_json`](crate::literal::write_json). For example, an unquoted number that is used as
-    /// a string must keep its source text.
+    /// Indices of the syntax nodes that need special treatment when
+    /// [`write_json`](crate::literal::write_json) serializes the source for storage. For example,
+    /// an unquoted `0644` that is used as a string must be stored as `"0644"`, not as 420.
     pub(crate) verbatim_nodes: Vec<u32>,
     /// Total size of the function results so far, in bytes.
     gathered_bytes: usize,
@@ -115,7 +116,8 @@ impl Uses {
 
 pub(crate) struct Folder<'a, 't, 'c> {
     pub(crate) scope: Scope<'a>,
-    /// `None` while the conditions themselves are being evaluated.
+    /// The values of the template's `conditions` section. `None` while that section itself is being
+    /// evaluated.
     pub(crate) conditions: Option<&'a Conditions>,
     pub(crate) reporter: Reporter<'c>,
     pub(crate) place: FieldPath<'t>,
@@ -137,9 +139,9 @@ impl<'t> Folder<'_, 't, '_> {
         self.reporter.error(node, path, message)
     }
 
-    /// Marks the error that was just reported as lazy, so that `catch_lazy` can withdraw it. An
-    /// error is lazy if Heat detects it only when the value is needed, as with an unknown
-    /// parameter.
+    /// Marks the error that was just reported as *lazy*: Heat would raise the error only if the
+    /// value is actually used. An unknown parameter is an example. `catch_lazy` can withdraw lazy
+    /// errors for values that may never be used.
     pub(crate) fn mark_lazy(&mut self, reported: Reported) -> Reported {
         self.uses.lazy_errors += 1;
         reported
@@ -152,9 +154,11 @@ impl<'t> Folder<'_, 't, '_> {
         self.mark_lazy(reported)
     }
 
-    /// Calls `fold` to evaluate a value that may never be needed. If every error that `fold`
-    /// reports is marked with [`Self::mark_lazy`], removes these errors from the collector and
-    /// returns them with the result.
+    /// Runs `fold` for a value that may never be used, and intercepts the errors that Heat would
+    /// raise only on use (see [`Self::mark_lazy`]).
+    ///
+    /// If all errors from `fold` are of that kind, they are returned instead of being reported.
+    /// Otherwise, all errors stay reported.
     pub(crate) fn catch_lazy<T>(
         &mut self,
         fold: impl FnOnce(&mut Self) -> T,
@@ -271,8 +275,8 @@ impl<'t> Folder<'_, 't, '_> {
             return;
         }
         for word in items().filter(is_word).filter_map(Misread::of) {
-            // Avoid a duplicate warning: `unquoted` already reports the booleans that are
-            // surprising regardless of the expected type.
+            // Some booleans look like a mistake in any context, and the method `unquoted` has
+            // already warned about those. Warn only about the others.
             if !word.surprises(ExpectedType::Anything) {
                 let (source, path) = (self.reporter.source, self.place.text());
                 let collector = &mut *self.reporter.collector;

@@ -119,8 +119,9 @@ impl<'a, 't> Folder<'a, 't, '_> {
         }
     }
 
-    /// Rewrites a `get_resource` call to a `get_attr` of `attribute`, if the target has that
-    /// attribute. Used for properties that need more than an id.
+    /// Rewrites `{get_resource: R}` to `{get_attr: [R, attribute]}` if `R` has that attribute. Used
+    /// for properties that accept `get_resource` but need more data than the id, such as a
+    /// deployment's `config`.
     pub(crate) fn substitute_attribute(&mut self, value: Value, attribute: Option<&str>) -> Value {
         let (Some(attribute), Value::Call(call)) = (attribute, &value) else {
             return value;
@@ -128,8 +129,8 @@ impl<'a, 't> Folder<'a, 't, '_> {
         let (GET_RESOURCE, Value::Text(resource)) = (call.function.name, &call.arguments) else {
             return value;
         };
-        // `resource` is a full path in the stack. If the call was passed in through a parameter,
-        // the resource may belong to an outer template and lack this template's prefix.
+        // Convert the full path `resource`, such as `web/server`, to a name within this template.
+        // That fails if a parent template passed in a reference to its own resource as a parameter.
         let own = resource.strip_prefix(self.scope.level.path);
         let Some(Neighbour::Typed(schema)) = own.map(|name| self.scope.neighbours.neighbour(name))
         else {
@@ -172,8 +173,9 @@ impl<'a, 't> Folder<'a, 't, '_> {
                 let category = format!("attribute of {resource:?}:");
                 let reported = self.reporter.unknown(at, path, &category, attribute, known);
                 Err(match neighbour {
-                    // Mark the error as deferrable. In Heat, an update may remove an output from a
-                    // nested template even though the parent's outputs still refer to that output.
+                    // Mark the error as lazy, so that it can be downgraded to a warning if it
+                    // occurs in an output. Heat allows an update to remove a nested template's
+                    // output while the parent's outputs still reference it.
                     Neighbour::Composite(CompositeKind::Template(_)) => self.mark_lazy(reported),
                     _ => reported,
                 })

@@ -14,8 +14,9 @@ use sha2::{Digest as _, Sha256};
 use super::group::{GroupResult, Member};
 use super::join;
 
-/// The key in a group's stored state that describes the last rollout of a member definition. The
-/// value is null if the members were adopted from an exported stack.
+/// The key under which a group's stored state records its last rollout: a digest of the member
+/// definition, and the batch settings. The value is null if the members were imported from a stack
+/// export.
 pub(super) const ROLLOUT: &str = "rolled";
 /// The key in a rolling update's stored state that holds the range [`Batches::added`], as `[start,
 /// end]`.
@@ -33,15 +34,18 @@ pub(super) struct Batches {
     pause: f64,
     /// Digest of the member definition. A different digest starts a new rollout.
     rollout_id: String,
-    /// The numbers of the members that the rolling update adds. `Some`, even if the range is empty,
-    /// also means that removed members are deleted only after the update has finished.
+    /// The numbers of the extra members that the rolling update creates.
+    ///
+    /// This field also acts as a flag. If it is `Some`, even with an empty range, removed members
+    /// are deleted only after the update has finished.
     added: Option<Range<u64>>,
-    /// Whether this revision starts a rollout that leaves fewer than `min_in_service` members in
-    /// service.
+    /// Whether the rolling update that this revision starts violates `min_in_service`, by updating
+    /// so many members at once that too few remain available.
     pub(super) falls_short: bool,
 }
 
-/// The dependency that delays a member until its batch starts.
+/// The resource that a group member waits for, so that the member is not created or updated before
+/// its batch starts.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum BatchDependency {
     /// Wait for the member at this index, which belongs to the previous batch.
@@ -51,7 +55,7 @@ pub(super) enum BatchDependency {
 }
 
 impl Batches {
-    /// Returns a plan in which each member waits for its predecessor.
+    /// Returns batches of size 1, so that each group member waits for the previous member.
     pub(super) fn sequential() -> Self {
         Self {
             batch_size: Some(1),
@@ -59,8 +63,12 @@ impl Batches {
         }
     }
 
-    /// Plans the rollout of the definition `member`. `policy` applies only if the definition is new
-    /// or changed. The rollout is recorded in `state` for the next revision.
+    /// Splits a group's `count` members into batches for rolling out `member`, their shared
+    /// definition.
+    ///
+    /// If the definition is new or changed, `policy` determines the batches. Otherwise, the batches
+    /// are taken from the group's previous state, `before`. The result is saved in `state` for the
+    /// next revision.
     pub(super) fn of(
         member: &Member,
         count: usize,
@@ -73,8 +81,8 @@ impl Batches {
         let rollout = match last {
             Some(Some(last)) if last["round"] == *round => last.clone(),
             Some(Some(Json::Null)) => json!({ "round": round }),
-            // The group was created by a release that did not record rollouts, and its policy needs
-            // no batches. Leave the stored state unchanged.
+            // The stored state has no rollout record, because an older release created the group.
+            // No record is needed if the policy uses no batches, so leave the state unchanged.
             Some(None) if policy_batch_size(policy, count).is_none() => return Self::default(),
             _ => json!({
                 "round": round,
@@ -114,7 +122,8 @@ impl Batches {
         self.added = Some(added);
     }
 
-    /// Returns whether the rollout has added the member with this number.
+    /// Returns whether the member with this number is among the extra members that the rolling
+    /// update creates before updating the others.
     pub(super) fn has_added(&self, number: u64) -> bool {
         self.added.as_ref().is_some_and(|it| it.contains(&number))
     }
@@ -124,8 +133,9 @@ impl Batches {
     /// `members` holds the member names in update order.
     pub(super) fn marker(&self, group: &str, members: &[String]) -> Option<CompiledResource> {
         let added = self.added.as_ref()?;
-        // `round` must differ for every rollout. The rollout id repeats if the same member
-        // definition is rolled out again, so append a member number, which is never reused.
+        // The `round` property must change with every rollout, so that this resource is updated
+        // again. `rollout_id` alone would repeat if the same member definition were rolled out
+        // twice. Append a member number, because those are never reused.
         let round = format!("{}-{}", self.rollout_id, added.end);
         let end = members.len().min(self.members.unwrap_or(usize::MAX));
         // Depending on the last batch is sufficient, because that batch transitively depends on all
@@ -165,9 +175,10 @@ impl Batches {
         index.saturating_sub(self.batch_size.unwrap_or(index))..index
     }
 
-    /// Builds the resource that implements a pause. The resource completes `pause` seconds after
-    /// the members in `ended`. Its definition includes the rollout's digest, so every rollout
-    /// pauses again.
+    /// Builds the generated resource that waits between two batches of a rolling update. The
+    /// resource completes `self.pause` seconds after `ended`, the members of the previous batch.
+    /// Its properties include the rollout id, so each new rollout updates the resource and waits
+    /// again.
     pub(super) fn pause(&self, name: String, ended: Vec<String>) -> CompiledResource {
         let seconds = Value::from_json(&self.pause.into());
         let extra = [

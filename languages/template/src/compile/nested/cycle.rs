@@ -45,8 +45,9 @@ pub(crate) fn include_cycle(
     chain.reverse();
     chain.push(path);
     let same = |a: &str, b: &str| a == b || files.get(a).is_some_and(|a| Some(a) == files.get(b));
-    // The chain can contain several cycles. Report the innermost, because that cycle is the endless
-    // recursion. Start the description at the template through which the cycle was first entered.
+    // The chain of includes can contain several cycles. Find the last cycle, which is the one that
+    // recurses endlessly. Then move back to where that cycle first began, so that the message
+    // starts at the template that entered the cycle.
     let previous = |end: usize| (0..end).rfind(|start| same(chain[*start], chain[end]));
     let mut ends = (1..chain.len()).rev();
     let (mut start, mut end) = ends.find_map(|end| Some((previous(end)?, end)))?;

@@ -38,23 +38,25 @@ pub(crate) struct ExpandedResources {
     pub(crate) custom_checks: Vec<CustomCheck>,
     /// Internal state to store for the next revision, by hidden parameter name.
     pub(crate) internal_state: BTreeMap<String, ParameterValue>,
-    /// A counter that increases whenever an expanded template declares a hidden parameter.
-    /// Comparing the counter before and after a block shows whether the block contains such a
-    /// template.
+    /// Incremented for each expanded nested template that declares a hidden parameter. A counter is
+    /// used instead of a flag so that incremental compilation can tell which parts of the stack
+    /// contain such a template.
     pub(super) hidden_templates: usize,
     pub(crate) blocks: Blocks,
 }
 
 impl ExpandedResources {
-    /// Called after the root template has been expanded. Records whether any nested template has
-    /// hidden parameters, and returns the blocks with their resource summaries filled in.
+    /// Completes the expansion of the root template. Sets a flag in the stack's state if any nested
+    /// template has hidden parameters. Returns the bookkeeping for incremental compilation, updated
+    /// with the compiled resources.
     pub(crate) fn finish_expansion(&mut self) -> Blocks {
         if self.hidden_templates > 0 {
             self.keep(HAS_NESTED_HIDDEN, "", true.into());
         }
         let mut blocks = std::mem::take(&mut self.blocks);
-        // Skip no blocks if a nested output has failed. The failure propagates to the outputs of
-        // other templates, and the result depends on the order of those templates.
+        // Disable incremental compilation if an output of a nested template failed to evaluate. The
+        // failure spreads to other templates' outputs in a way that depends on their order, so all
+        // templates must be compiled.
         if self.has_failed_output() {
             blocks.reject_all();
         }
@@ -62,7 +64,7 @@ impl ExpandedResources {
         blocks
     }
 
-    /// Returns the contents of the composite at `path`.
+    /// Returns the outputs or members of the already expanded nested template or group at `path`.
     pub(super) fn contents_mut(&mut self, path: &str) -> Option<&mut join::CompositeContents> {
         self.composites
             .get_mut(path)
@@ -78,9 +80,10 @@ impl ExpandedResources {
 /// A nested template or group that is being expanded.
 #[derive(Clone)]
 pub(super) struct Composite<'t> {
-    /// The composite's full name in the stack.
+    /// The full path of this nested template or group in the stack, such as `web/servers`.
     pub(super) name: String,
-    /// The composite's entry in the source, or the entry of the enclosing group.
+    /// The entry in the `resources` section that declares this nested template or group. A group
+    /// member has no entry of its own, and uses that of its group.
     pub(super) entry: Entry<'t>,
     pub(super) position: Position,
     pub(super) depends_on: BTreeSet<String>,
@@ -163,9 +166,9 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         match nest {
             CompositeKind::Template(_) => expanded.blocks.abandon_template(),
-            // The enclosing block cannot be reused, because its key does not cover all inputs: a
-            // group depends on the deployed stack, and an `OS::Heat::Stack` may use any supplied
-            // file.
+            // Stop incremental compilation from ever skipping the enclosing template or group
+            // members. It could not detect all changes here: a group depends on the deployed stack,
+            // and an `OS::Heat::Stack` may use any supplied file.
             CompositeKind::Group(_) | CompositeKind::Stack => expanded.blocks.abandon(),
         }
         if let CompositeKind::Stack = nest {
@@ -185,8 +188,8 @@ impl<'a> ResourceCompiler<'a, '_> {
             .for_each(|value| references_in(value, &mut given));
         if let CompositeKind::Template(loaded) = nest {
             self.charged(budget::spend(loaded.included.len()), composite.entry)?;
-            // Store all included files, because other parameter values may need files that are
-            // unused now.
+            // Store every file that the nested template includes, even those that are not used now.
+            // A later parameter change may enable the parts that use them.
             let included = loaded.included.iter();
             uses.files
                 .extend(included.map(|(path, content)| (path.clone(), content.clone())));
@@ -221,8 +224,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         };
         self.check_inherited_paths(composite, &expanded.resources[begin..]);
         if !composite.meta.ignore_changes.is_empty() {
-            // `check_inherited_paths` must see every resource of the composite, so none of the
-            // composite's blocks may be skipped.
+            // `check_inherited_paths` validates `ignore_changes` against every nested resource, so
+            // incremental compilation must not skip any of them.
             expanded.blocks.reject_since(first_block);
         }
         let skipped = expanded.blocks.referenced_since(first_block);
@@ -256,15 +259,16 @@ impl<'a> ResourceCompiler<'a, '_> {
         Some(())
     }
 
-    /// Replaces the deferred properties with their stored values. A property is deferred if it
-    /// determines the composite's contents but references other resources, such as a `count` that
-    /// is set with `get_attr`.
+    /// Fills in the *deferred* properties of a nested template or group. A deferred property
+    /// determines which resources exist, but depends on another resource. An example is a `count`
+    /// that uses `get_attr`.
     ///
-    /// A generated helper resource evaluates these properties and reports them as an attribute. The
-    /// leader recompiles the stack when that attribute becomes known or changes.
+    /// A generated resource evaluates these properties during the apply. When its result appears or
+    /// changes, the leader recompiles the stack. This method substitutes the stored result into
+    /// `properties`.
     ///
-    /// Returns the substituted values, null if some are still unknown, or `None` if no property is
-    /// deferred.
+    /// Returns `None` if no property is deferred, null if some values are still unknown, and
+    /// otherwise the substituted values.
     fn resolve_deferred(
         &mut self,
         nest: &CompositeKind,
@@ -282,8 +286,9 @@ impl<'a> ResourceCompiler<'a, '_> {
         if deferred.is_empty() {
             return None;
         }
-        // The enclosing block cannot be reused, because its key would not reflect a change in the
-        // resolved values of the deferred properties.
+        // The expansion now depends on values computed from other resources. Incremental
+        // compilation would not notice a change in those values, so it must never skip the
+        // enclosing block.
         expanded.blocks.abandon();
         let name = format!("{RESOLVED_PREFIX}{}", composite.name);
         let (previous, deployed) = (self.context.previous, self.context.deployed);
@@ -328,8 +333,11 @@ impl<'a> ResourceCompiler<'a, '_> {
         Some(known.map_or(Json::Null, |known| known.value.clone()))
     }
 
-    /// Returns the path under which the previous revision stored the state of the composite at
-    /// `path`, and that state. `prefix` selects the kind of state.
+    /// Looks up the state that the previous revision stored for the nested template or group at
+    /// `path`. `prefix` selects the kind of state.
+    ///
+    /// Returns `(stored_path, state)`. `stored_path` differs from `path` if the resource has been
+    /// renamed.
     pub(super) fn stored_state(&self, prefix: &str, path: &str) -> (String, Option<&'a Json>) {
         let (previous, deployed) = (self.context.previous, self.context.deployed);
         let path = deployed.stored_path(prefix, path, previous);
@@ -475,15 +483,17 @@ impl Composite<'_> {
         name.replace('/', "-")
     }
 
-    /// Returns the composite's name relative to its enclosing template.
+    /// Returns the name of this nested template or group without the path of the template that
+    /// declares it: `db` for `web/db`.
     fn own_name(&self, scope: Scope<'_>) -> &str {
         let own = self.name.strip_prefix(scope.level.path);
         own.unwrap_or(&self.name)
     }
 }
 
-/// Formats a resource and its nested template as Heat does in messages. `own` is the resource's
-/// name, prefixed with the names of its enclosing groups.
+/// Formats the location of a nested template in the style of Heat's error messages, such as
+/// `resources.web<page.yaml>`. `own` is the resource's name, prefixed with any enclosing groups, as
+/// in `group/0`.
 fn heat_resource_path(own: &str, file: &str) -> String {
     let (groups, own) = own.rsplit_once('/').unwrap_or(("", own));
     let groups = groups.split('/').filter(|name| !name.is_empty());

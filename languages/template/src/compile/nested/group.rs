@@ -69,8 +69,9 @@ pub(super) struct Members {
     pub(super) ignores_zero_capacity: bool,
     /// Names of the members that the last rolling update added.
     pub(super) added: BTreeSet<String>,
-    /// Maps `N` in the attribute `resource.N` to the name of the selected member. Has no entry if
-    /// the member's name is `N` itself.
+    /// A template reads a group member through the attribute `resource.N`. This map gives the
+    /// member's name for each `N`, such as `7-1f0c9a2e`. Members that are simply named `N` are
+    /// omitted.
     pub(super) selectors: BTreeMap<String, String>,
     /// Digest of the member definition of a scaling group.
     pub(super) definition_digest: Option<String>,
@@ -110,8 +111,8 @@ impl PreviousGroup<'_> {
     }
 }
 
-/// Facts about the rest of the stack that affect a group. Each is set only for the kinds of group
-/// that use it.
+/// Information from the rest of the stack that is needed to expand a group, such as its launch
+/// configuration. Fields that this kind of group does not use keep their defaults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Surroundings {
     /// Whether the stack has other groups.
@@ -179,7 +180,8 @@ impl Group {
         matches!(self, Self::Instance | Self::AwsScaling)
     }
 
-    /// Returns whether the group must be compiled after the other resources of its template.
+    /// Returns whether expanding this group reads the definitions of other resources, such as a
+    /// launch configuration. Such a group is compiled after the rest of its template.
     pub(crate) fn reads_siblings(self) -> bool {
         self.is_deployment() || self.has_launch_config()
     }

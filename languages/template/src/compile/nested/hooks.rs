@@ -1,9 +1,11 @@
-//! Applies the hooks of a nested template or group.
+//! Applies hooks, such as `pre-create`, to a nested template or group.
 //!
-//! A hook pauses an action, but a nested template or group has no action of its own. Its hooks are
-//! therefore attached to two placeholder resources. All nested resources depend on the first, the
-//! *gate*, which is thus created first and deleted last. The second represents the template or
-//! group itself (see `join.rs`), and depends on all nested resources.
+//! A hook pauses an action on a resource, but a template or group has no actions of its own. The
+//! hooks are therefore attached to two generated resources.
+//!
+//! The *gate* is created first and deleted last, because all nested resources depend on it. The
+//! other resource represents the template or group itself (see `join.rs`), and depends on all
+//! nested resources.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -15,17 +17,21 @@ use anneal_definition::{CompiledResource, Fragment, Meta, Reference};
 use super::expand::Composite;
 use super::join::helper_definition;
 
-/// Name suffix of a gate: the placeholder resource that holds back a nested template or group until
-/// its hooks are cleared. The state machine recognizes gates by the same suffix.
+/// Name suffix of a *gate*, a generated resource that implements the hooks of a nested template or
+/// group. The nested resources depend on the gate, so they wait until the hooks are cleared. The
+/// state machine identifies gates by this suffix too.
 const GATE_SUFFIX: &str = "//hooks";
-/// The hooks that pause the gate resource, on which all nested resources depend. All other hooks
-/// pause the resource that represents the template or group as a whole.
+/// The hooks of a nested template or group that are attached to its gate, a generated resource that
+/// is created before the nested resources and deleted after them. Other hooks are attached to the
+/// resource that represents the template or group itself.
 const GATE_HOOKS: [&str; 3] = ["pre-create", "pre-update", "post-delete"];
 
 impl Composite<'_> {
-    /// Builds the gate: a placeholder resource that carries the composite's `GATE_HOOKS`. Makes
-    /// `contents` depend on the gate. Returns `None` if the composite has no such hook. `given`
-    /// holds the references in the composite's properties.
+    /// Builds the *gate* for this nested template or group: a generated resource that carries the
+    /// hooks listed in `GATE_HOOKS`. Makes the nested resources (`contents`) wait for the gate.
+    /// Returns `None` if no such hook is set.
+    ///
+    /// `given` holds the resource references in the properties of the template or group.
     pub(super) fn gate(
         &self,
         contents: &mut [CompiledResource],
@@ -55,8 +61,9 @@ impl Composite<'_> {
         })
     }
 
-    /// Returns settings with the composite's hooks other than `GATE_HOOKS`, or `None` if it has no
-    /// such hooks. These hooks are attached to the resource that represents the composite itself.
+    /// Returns the settings for the resource that represents this nested template or group as a
+    /// whole. They hold all hooks except `GATE_HOOKS`, which belong to a separate resource. Returns
+    /// `None` if no hooks remain.
     pub(super) fn own_hooks(&self) -> Option<Arc<Meta>> {
         self.hooks_where(|hook| !GATE_HOOKS.contains(&hook))
     }

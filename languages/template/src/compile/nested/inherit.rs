@@ -16,13 +16,14 @@ use crate::compile::resource::ResourceCompiler;
 use crate::literal::Reporter;
 
 impl Composite<'_> {
-    /// Applies the dependencies and policies of this template or group to its `resources`, and
-    /// returns the dependencies that all of them share.
+    /// Passes the dependencies and policies of this nested template or group on to its `resources`.
+    /// Returns the dependencies that apply to all of them.
     ///
-    /// `given` holds the references in the composite's own properties. If a nested resource uses
-    /// such a reference, it already depends on the target. If none does, all nested resources are
-    /// made to depend on the target, as in Heat. `skipped` holds the resources that the
-    /// composite's skipped blocks reference.
+    /// `given` holds the resource references in the template's or group's properties. If any nested
+    /// resource uses a reference, only the users depend on its target. If none does, all nested
+    /// resources depend on the target, as in Heat.
+    ///
+    /// `skipped` names the targets used by nested resources that incremental compilation skipped.
     pub(super) fn bind<'s>(
         &self,
         resources: &mut [CompiledResource],
@@ -49,8 +50,9 @@ impl Composite<'_> {
             let Some(definition) = &mut resource.definition else {
                 continue;
             };
-            // Add the composite's dependencies only to resources that depend on nothing else inside
-            // the composite. The other resources get these dependencies transitively.
+            // Everything in a nested template or group must wait for that template's or group's
+            // dependencies. A resource that depends on a sibling already waits indirectly, so add
+            // the dependencies only to the other resources.
             if !dependency_names(definition).any(|name| name.starts_with(&own)) {
                 if budget::retain(bytes).is_err() {
                     break;
@@ -70,9 +72,11 @@ impl Composite<'_> {
 }
 
 impl ResourceCompiler<'_, '_> {
-    /// Reports the paths in a composite's `ignore_changes` that match no property of its
-    /// `resources`. Reports nothing if the contents are incomplete, because a path may be meant for
-    /// a resource that is disabled or not expanded yet.
+    /// The `ignore_changes` of a nested template or group applies to the `resources` inside.
+    /// Reports each path that matches no property of those resources.
+    ///
+    /// Reports nothing if some resources are disabled or not expanded yet, because the path could
+    /// be meant for them.
     pub(super) fn check_inherited_paths(
         &mut self,
         composite: &Composite<'_>,
@@ -136,14 +140,15 @@ fn inherit(definition: &mut Definition, outer: &Meta, is_helper: bool) {
     meta.allow_destructive_repair = meta
         .allow_destructive_repair
         .or(outer.allow_destructive_repair);
-    // Generated helper resources, such as pauses, do not inherit these settings. A helper has no
-    // data to protect, and must be updated whenever its template or group changes.
+    // Generated resources, such as the pauses between batches, do not inherit `stateful`,
+    // `ignore_changes` or `restricted_actions`. They hold no data, and must be free to change
+    // whenever their template or group changes.
     if !is_helper {
         meta.stateful = meta.stateful.or(outer.stateful);
         meta.ignore_changes
             .extend(outer.ignore_changes.iter().cloned());
-        // If updates of the composite are forbidden, also forbid replacing its nested resources,
-        // because such a replacement is an update of the composite.
+        // Replacing a nested resource counts as updating the enclosing template or group. If
+        // `update` is restricted there, restrict both `update` and `replace` here.
         if outer.restricted_actions.contains("update") {
             let both = ["update", "replace"].map(str::to_owned);
             meta.restricted_actions.extend(both);

@@ -81,8 +81,8 @@ impl InspectionTarget {
         });
     }
 
-    /// Records the entries of a group's `removal_policies`. Does nothing unless the inspection
-    /// target is `ALL_GROUPS`.
+    /// Adds the `removal_policies` entries of the group `name` to the inspection result. Does
+    /// nothing unless all groups are being inspected (`ALL_GROUPS`).
     pub(super) fn capture_removal_entries(&self, name: &str, entries: BTreeSet<String>) {
         if self.name == ALL_GROUPS {
             let mut found = self.found.borrow_mut();
@@ -112,9 +112,11 @@ impl InspectionTarget {
         }
     }
 
-    /// Returns `outputs` plus the parameters, outputs and members that were captured for
-    /// inspection. A nested template or group gets a definition only if it is referenced, and
-    /// listing the captured values as outputs makes their references count.
+    /// Returns `outputs` extended with the inspected parameters, outputs and members, as if those
+    /// were outputs of the stack.
+    ///
+    /// The inspected values may reference other nested templates or groups. The compiler generates
+    /// a definition for a template or group only if a resource or output references it.
     pub(crate) fn extend_outputs(&self, outputs: &[CompiledOutput]) -> Vec<CompiledOutput> {
         let found = self.found.borrow();
         let own = found.iter().flat_map(|inside| {
@@ -152,8 +154,9 @@ fn encode_as_output(name: &str, value: &Value) -> CompiledOutput {
     }
 }
 
-/// A [`Lookup`] that also computes the attributes of composite resources, even if they have not
-/// been created yet.
+/// Wraps another [`Lookup`] to also provide the attributes of nested templates and groups. Those
+/// attributes are computed on demand, so they are available even before the template or group has
+/// been created.
 pub struct NestedLookup<'a> {
     /// The inspection result that supplies the encoded definitions of the nested templates and
     /// groups.

@@ -1,5 +1,6 @@
-//! Builds the definitions of composite resources. A composite's definition contains only the
-//! attributes that are actually referenced.
+//! Builds the resource that represents a nested template or group (a *composite*) as a whole, so
+//! that other resources can reference it. That resource provides only the attributes that are
+//! actually referenced.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,7 +27,8 @@ pub(super) const GROUP_ATTRIBUTES: [&str; 4] =
     ["refs", "refs_map", "current_size", "removed_rsrc_list"];
 /// Group attributes that collect a named attribute from each member.
 pub(super) const PER_MEMBER_ATTRIBUTES: [&str; 3] = ["attributes", "outputs", "outputs_list"];
-/// Separates an attribute name from the path into the attribute.
+/// `encode_attribute_path` packs an attribute name and a path into its value into one string. This
+/// character (the ASCII unit separator) goes between the two.
 const PATH_SEPARATOR: char = '\u{1f}';
 /// The output that overrides the result of `get_resource` for a nested template.
 const ID: &str = "OS::stack_id";
@@ -38,20 +40,21 @@ const MEMBER_CALL_BYTES: usize = 256;
 #[derive(Debug)]
 pub(crate) struct ExpandedComposite {
     pub(super) contents: CompositeContents,
-    /// The dependencies of the composite itself.
+    /// The resources that the nested template or group as a whole depends on.
     pub(super) depends_on: BTreeSet<String>,
-    /// The values with which the composite was expanded, for the properties that depend on other
-    /// resources (deferred properties). Null while the values are unknown, and `None` if no
-    /// property is deferred.
+    /// Expansion can depend on properties that come from other resources, such as a `count` set
+    /// with `get_attr`. This field holds the values that were used for those properties. Null while
+    /// the values are unknown, and `None` if no such property exists.
     pub(super) used: Option<Json>,
-    /// Why the composite could not be expanded with the latest values of its deferred properties,
-    /// if those values were rejected.
+    /// Set if this nested template or group could not be expanded because a property computed from
+    /// other resources, such as `count`, has an invalid value. Holds the reason.
     pub(super) rejection: Option<String>,
     /// The hooks to attach to the resource that represents the template or group as a whole.
     pub(super) hooks: Option<Arc<Meta>>,
 }
 
-/// The contents of a composite.
+/// The result of expanding a nested template or group: the template's outputs, or the group's
+/// members.
 #[derive(Debug)]
 pub(super) enum CompositeContents {
     /// The outputs of a template.
@@ -60,24 +63,27 @@ pub(super) enum CompositeContents {
     Members {
         names: Vec<String>,
         removed: Vec<String>,
-        /// Maps `N` in the attribute `resource.N` to the name of the selected member. Has no entry
-        /// if the member's name is `N` itself.
+        /// A template reads a group member through the attribute `resource.N`. This map gives the
+        /// member's name for each `N`, such as `7-1f0c9a2e`. Members that are simply named `N` are
+        /// omitted.
         selectors: BTreeMap<String, String>,
         group: Group,
     },
-    /// The contents depend on a value that is not known yet.
+    /// The nested template or group cannot be expanded yet, because a property such as `count` is
+    /// not known.
     Unknown,
 }
 
-/// A member attribute and a path into its value.
+/// Selects a value from a group member: the attribute `name`, followed by the keys and indexes in
+/// `path`.
 struct MemberAttribute<'x> {
     name: &'x str,
     path: Vec<Value>,
 }
 
 impl ExpandedComposite {
-    /// Returns the composite that represents the existing stack named by `reference`. The composite
-    /// contains no resources, and `get_resource` evaluates to `reference`.
+    /// Represents an `OS::Heat::Stack` that points to the existing stack `reference` instead of
+    /// creating a stack. The result contains no resources, and `get_resource` returns `reference`.
     pub(super) fn existing_stack(reference: &str, depends_on: &BTreeSet<String>) -> Self {
         let id = (ID.to_owned(), Value::Text(reference.to_owned()));
         Self {
@@ -188,7 +194,8 @@ impl ExpandedComposite {
         }
     }
 
-    /// Returns whether the composite's contents are still unknown.
+    /// Returns whether this nested template or group cannot be expanded yet, because its contents
+    /// depend on a value that is not known.
     pub(crate) fn is_deferred(&self) -> bool {
         matches!(self.contents, CompositeContents::Unknown)
     }
@@ -299,11 +306,12 @@ fn sorted_references<'v>(values: impl IntoIterator<Item = &'v Value>) -> Vec<Ref
 /// referenced. `None` represents a `get_resource` reference.
 type ReferencedAttributes<'x> = BTreeMap<&'x str, BTreeSet<Option<String>>>;
 
-/// Adds a definition to each referenced composite. `resources` must be all resources of the stack,
-/// except those that `blocks` has skipped.
+/// Gives each referenced nested template or group a resource definition that provides the
+/// referenced attributes. `resources` must be all resources of the stack, except those that
+/// `blocks` has skipped.
 ///
-/// Returns the references to missing members as `(composite, member)` pairs. References from
-/// outputs are not included: as in Heat, such outputs are null.
+/// Returns a `(template or group, member)` pair for each referenced member that does not exist.
+/// References from outputs are not included: as in Heat, such outputs are null.
 pub(crate) fn join(
     resources: &mut [CompiledResource],
     composites: &BTreeMap<String, ExpandedComposite>,
@@ -341,8 +349,9 @@ pub(crate) fn join(
     drop(referenced);
     blocks.record_requests(requests);
     if has_missing {
-        // A reference names a missing member. Skip no blocks in that case, because a block's
-        // summary does not record whether a reference comes from an output or from a resource.
+        // A reference to a missing member is an error in a resource, but not in an output. The
+        // summaries of skipped blocks do not distinguish the two, so disable incremental
+        // compilation.
         blocks.reject_all();
     }
     for (at, definition) in definitions {
@@ -351,7 +360,8 @@ pub(crate) fn join(
     missing
 }
 
-/// Returns the referenced members that do not exist, as `(composite, member)` pairs.
+/// Finds references such as `resource.3` to members that do not exist. Returns the path of the
+/// template or group, and the member's name, for each.
 fn missing(
     referenced: &ReferencedAttributes<'_>,
     composites: &BTreeMap<String, ExpandedComposite>,
@@ -406,9 +416,10 @@ fn referenced_attributes<'x>(
             request(from, name, None, &mut open);
         }
     }
-    // Two kinds of composite get a definition even if nothing references them. With deferred
-    // properties, the definition keeps the stack from converging before the composite is fully
-    // expanded. With hooks, the definition carries the hooks.
+    // A nested template or group normally gets its own resource only if it is referenced. Two cases
+    // always need that resource. If the contents depend on other resources' attributes, the
+    // resource keeps the stack from converging until expansion is complete. If hooks are set, the
+    // resource carries them.
     let following = composites
         .iter()
         .filter(|(_, composite)| composite.used.is_some() || composite.hooks.is_some());
@@ -417,8 +428,8 @@ fn referenced_attributes<'x>(
     for it in of_outputs.chain(blocks.skipped_requests()) {
         request("", &it.resource, it.attribute.as_ref(), &mut open);
     }
-    // Defining a nested template or group can require attributes or ids of other such composites.
-    // Process these requests until no new request appears.
+    // A requested attribute of a nested template or group can itself reference other nested
+    // templates or groups. Follow those references until no new attribute is requested.
     while let Some((path, attribute)) = open.pop() {
         let composite = &composites[path];
         let value = match attribute {
@@ -476,8 +487,8 @@ fn definition(
     exists: &dyn Fn(&str) -> bool,
 ) -> Definition {
     let named = referenced.iter().flatten();
-    // Hold the memory charge for each attribute value, because all values stay in memory until the
-    // definition is encoded.
+    // All attribute values stay in memory until the definition is encoded. `held` keeps their
+    // reservations against the memory budget alive until then.
     let mut held = Vec::new();
     let attributes = named.map_while(|name| {
         let value = composite.attribute(path, name, exists);
@@ -503,8 +514,9 @@ fn definition(
         .iter()
         .all(|name| name.ends_with(RESOLVER_SUFFIX))
     {
-        // The composite normally reaches its dependencies through its nested resources, which
-        // inherit them. Without nested resources, the dependencies must be added directly.
+        // The template or group normally waits for its dependencies indirectly, because its nested
+        // resources inherit them. This one has no nested resources, so add the dependencies
+        // directly.
         depends_on.extend(composite.depends_on.iter().cloned());
     }
     depends_on.sort();
@@ -517,10 +529,12 @@ fn definition(
     definition
 }
 
-/// Returns a copy of a nested template's or group's `body` that records why the latest values of
-/// its deferred properties were rejected. The resource fails with `reason` for as long as its
-/// contents are based on other values. Returns `None` if `body` belongs to another type of
-/// resource.
+/// Records that a nested template or group could not be expanded, because a property computed from
+/// other resources, such as `count`, has an invalid value.
+///
+/// `body` defines the resource that represents the template or group. The returned copy makes that
+/// resource fail with `reason` until its contents match the current property values. Returns `None`
+/// if `body` has a different resource type.
 pub fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
     let (type_name, mut properties) = body::decode_resource(body, function::resolve).ok()?;
     if type_name != TYPE {

@@ -7,9 +7,11 @@ use serde_json::Value as Json;
 use super::CompositeKind;
 use super::group::{Group, keep_across_rollback};
 
-/// Copies the processed scaling signals and group state from `now` into the values of an earlier
-/// revision, so that a rollback does not replay the signals. A policy's signals are skipped unless
-/// `has_policy` returns true for it.
+/// Prepares the parameter `values` of an earlier revision for a rollback. Copies group state and
+/// the last processed scaling signals from the current parameters, `now`. Otherwise, the rollback
+/// would process those signals again.
+///
+/// Signals are copied only for the scaling policies that `has_policy` accepts.
 pub fn carry_scaling_state(
     values: &mut ParameterValues,
     now: &ParameterValues,
@@ -68,8 +70,9 @@ pub(super) fn keep_group_state(
     }
 }
 
-/// Rejects a `count` whose reference resolved to null, if falling back to the default of 1 would
-/// delete members. A missing attribute must not shrink the group.
+/// Fails if a group's `count` comes from a resource attribute that turned out to be null, and the
+/// group has several members. Null would select the default count of 1, so a missing attribute
+/// would delete members.
 pub(super) fn check_deferred_count(
     nest: &CompositeKind,
     previous: Option<&ParameterValues>,

@@ -21,14 +21,15 @@ use super::reuse::{BlockKey, Outputs, member_runs};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::{PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec};
 
-/// The state key that marks a new deployment group whose servers are not known yet. Such a group
-/// has nothing else to store, but without any state it would be mistaken for a group that is
-/// deployed as a single resource.
+/// A placeholder key in the stored state of a new software deployment group whose servers are not
+/// known yet. Without any stored state, the next compilation would assume that the group is
+/// deployed as a single resource, and would not expand it.
 const PENDING: &str = "pending";
 
 impl ResourceCompiler<'_, '_> {
-    /// Replaces the unknown `servers` of an adopted deployment group with an entry for each adopted
-    /// member. Returns `false` if the composite is not such a group.
+    /// Handles an imported software deployment group whose `servers` property is not known yet.
+    /// Sets `servers` to a provisional map with an entry per imported member. Returns `false` for
+    /// any other resource.
     pub(super) fn assume_adopted_servers(
         &self,
         nest: &CompositeKind,
@@ -45,9 +46,11 @@ impl ResourceCompiler<'_, '_> {
         true
     }
 
-    /// Ensures that a deployment group has stored state, so that later revisions expand the group
-    /// into members. Keeps any existing state, and otherwise stores the `PENDING` marker. Does
-    /// nothing for other composites.
+    /// Records that a software deployment group must expand to a deployment per server, even though
+    /// its servers are not known yet. Later revisions infer this from the presence of stored state.
+    ///
+    /// Keeps the group's existing state, or stores a `PENDING` marker if none exists. Does nothing
+    /// for other kinds of resources.
     pub(super) fn mark_pending(
         &self,
         nest: &CompositeKind,
@@ -128,8 +131,9 @@ impl ResourceCompiler<'_, '_> {
             target.capture_group(&composite.name, found.members.individually());
             target.capture_removal_entries(&composite.name, found.listed.clone());
         }
-        // Move the members that a rolling update adds to the front, so that they are in service
-        // before the other members are updated. `oldest_first` saves the original order.
+        // Members are rolled out in list order. Extra members that a rolling update adds must be
+        // running before the others are updated, so move them to the front. Save the original order
+        // in `oldest_first`.
         let mut oldest_first = None;
         if !found.added.is_empty() {
             oldest_first = Some(found.members.names.clone());
@@ -147,8 +151,8 @@ impl ResourceCompiler<'_, '_> {
         })
     }
 
-    /// Compiles the members of a group. Skips each block of members that is unchanged since the
-    /// earlier compilation.
+    /// Compiles the members of a group. Members are processed in fixed ranges (blocks). An
+    /// incremental compilation skips each range that is unchanged since the previous compilation.
     fn compile_members(
         &mut self,
         found: &Members,
@@ -157,9 +161,9 @@ impl ResourceCompiler<'_, '_> {
         expanded: &mut ExpandedResources,
         uses: &mut Uses,
     ) -> Option<()> {
-        // Do not reuse the members if `provider` is a function call instead of a literal name. The
-        // result depends on the enclosing template's parameters, which the block key does not
-        // cover.
+        // Always recompile the members if `provider` is a function call instead of a literal name.
+        // The call may read the enclosing template's parameters, and `key` would not detect a
+        // change in those.
         let provider = group.entry.value.get("provider").map(|node| node.text());
         let shared = (found.members.shared.as_ref()).filter(|_| provider != Some(None));
         let key = shared.and_then(|it| self.block_key(&(it, provider), group, scope, expanded));
@@ -321,8 +325,9 @@ impl Members {
         Some(self.batches.pause(self.dependency(group, index)?, ended))
     }
 
-    /// Returns the block key for the members at `indices`. Extends the group's `key` with each
-    /// member's name, its batch dependency, and whether a rolling update added the member.
+    /// Computes the key with which incremental compilation detects changes to the members at
+    /// `indices`. Starts from the group's `key`, and hashes three facts per member: its name, the
+    /// resource that it waits for, and whether a rolling update added it.
     fn key_of_run(&self, mut key: BlockKey, run: u64, indices: Range<usize>) -> BlockKey {
         /// Separates the fields. This byte never occurs in UTF-8.
         const END: u8 = 0xff;

@@ -1,9 +1,12 @@
-//! Expands composite resources: nested templates and groups. Their contents are flattened into the
-//! stack and named by path, such as `web/server` or `group/0`.
+//! Expands nested templates and groups, together called *composites*. The resources inside a
+//! composite become ordinary resources of the stack, named by path: `web/server` or `group/0`.
 //!
-//! A parameter of a nested template may reference a resource of the parent, so dependencies can
-//! cross levels. A composite gets its own definition only if it is referenced. That definition
-//! depends on all of its contents and provides the requested attributes (see `join.rs`).
+//! Dependencies can cross nesting levels, because a parent can pass a resource reference as a
+//! parameter.
+//!
+//! If the composite itself is referenced, a resource is generated to represent it. That resource
+//! depends on everything inside the composite, and provides the referenced attributes (see
+//! `join.rs`).
 
 mod batches;
 mod cost;
@@ -48,7 +51,8 @@ pub(crate) use template::{LoadedTemplate, TemplateCache};
 
 /// Prefix of an attribute that selects a single member, as in `resource.0.address`.
 pub(crate) const MEMBER_PREFIX: &str = "resource.";
-/// Name of the hidden parameter that is set if a nested template declares a hidden parameter.
+/// Name of an internal stack parameter that acts as a flag. If present, at least one nested
+/// template declares a parameter with `hidden: true`.
 const HAS_NESTED_HIDDEN: &str = "$hidden";
 /// Maximum nesting depth of templates and groups. Heat allows 5 levels.
 const MAX_NESTING_DEPTH: usize = 32;
@@ -60,7 +64,8 @@ pub(crate) struct NestingLevel<'a> {
     pub(crate) path: &'a str,
     /// The directory against which relative paths are resolved.
     pub(crate) folder: &'a str,
-    /// The settings of the parent resource, for `resource_facade`.
+    /// The settings, such as `deletion_policy`, of the resource that instantiates this nested
+    /// template. The template reads them with the `resource_facade` function.
     pub(crate) facade: Option<&'a Meta>,
     /// Position of the outermost enclosing resource in the root template.
     pub(crate) position: Option<Position>,
@@ -91,8 +96,9 @@ impl NestingLevel<'_> {
     }
 }
 
-/// Returns whether `selector` ends with a member name, as `1` and `1.resource.server` do. If so,
-/// the next argument of `get_attr` is an attribute of that member.
+/// `selector` is the text after `resource.` in an attribute name. Returns whether that text names a
+/// nested resource (`1` or `1.resource.server`) rather than an attribute (`1.address`). If so, the
+/// attribute is the next argument of `get_attr`.
 fn ends_with_member(mut selector: &str) -> bool {
     while let Some((_, further)) = selector.split_once('.') {
         match further.strip_prefix(MEMBER_PREFIX) {
@@ -108,7 +114,8 @@ pub fn is_composite_type(type_name: &str) -> bool {
     CompositeKind::named(type_name).is_some() || is_template_file(type_name)
 }
 
-/// The kind of a composite resource.
+/// The kinds of *composite* resource: a resource that expands to other resources, such as a nested
+/// template or a group.
 #[derive(Clone)]
 pub(crate) enum CompositeKind {
     Template(Rc<LoadedTemplate>),
@@ -118,7 +125,8 @@ pub(crate) enum CompositeKind {
 }
 
 impl CompositeKind {
-    /// Returns the kind of a built-in composite type.
+    /// Returns the kind for `OS::Heat::Stack` or a group type such as `OS::Heat::ResourceGroup`,
+    /// and `None` for any other type name.
     pub(crate) fn named(type_name: &str) -> Option<Self> {
         match type_name {
             STACK => Some(Self::Stack),
@@ -145,9 +153,9 @@ impl CompositeKind {
             }
     }
 
-    /// Joins the `get_attr` arguments that select a member attribute into a single attribute name.
-    /// Handles both the form that reads every member (`[group, outputs, address]`) and the form
-    /// that reads one member (`[group, resource.0, address]`).
+    /// Merges `get_attr` arguments into a single dotted attribute name. `[group, outputs,
+    /// address]`, which reads every member, becomes `[group, outputs.address]`. `[group,
+    /// resource.0, address]`, which reads one member, becomes `[group, resource.0.address]`.
     pub(crate) fn join_attribute_name(&self, parts: &mut Vec<Value>) {
         if let Self::Stack = self {
             return stack::join_attribute_name(parts);
@@ -166,9 +174,9 @@ impl CompositeKind {
             }
             return;
         }
-        // Leave the arguments unchanged if they are a path into the group's own attribute, not into
-        // each member's attribute. That always applies to a deployment group, where the path starts
-        // with a member name.
+        // The rewrite below applies the remaining `get_attr` arguments to each member's attribute.
+        // Skip the rewrite if the attribute belongs to the group as a whole. Always skip it for a
+        // deployment group, where the next argument is a member name.
         let is_of_group = join::GROUP_ATTRIBUTES.contains(&attribute.as_str())
             || matches!(self, Self::Group(group) if group.is_deployment());
         if matches!(self, Self::Template(_)) || is_of_group || rest.iter().any(Value::is_pending) {

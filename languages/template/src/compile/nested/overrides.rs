@@ -35,8 +35,8 @@ impl ResourceCompiler<'_, '_> {
             let loaded = self.templates.load(file, defaults, scope, self.collector);
             let loaded = loaded.map_err(|message| self.report_error(composite, "", message));
             let loaded = loaded.ok()??;
-            // Keep storing the files of the original template. The override replaces that template,
-            // but the parent's source still refers to it.
+            // A client has replaced this nested stack's template. The parent template still names
+            // the original file, so keep storing the original and its includes.
             uses.files.extend(declared.included.clone());
             properties.retain(|name, _| loaded.schema.properties.contains_key(name));
             replacement = Some(loaded);
@@ -126,7 +126,8 @@ fn set_properties(properties: &mut Entries, values: &Json) {
     }
 }
 
-/// Returns the name of the first intrinsic function that is called in one of the entries of `value`.
+/// Searches the items or map values of `value` for a call of a template function, such as
+/// `get_attr`. Returns the name of the first function found.
 fn function_in(value: &Json) -> Option<&str> {
     match value {
         Json::Array(items) => items.iter().find_map(call_in),

@@ -1,6 +1,8 @@
-//! Reuses unchanged [blocks](crate::compile::blocks) during expansion. A block's key is a digest of
-//! its inputs. If the key matches the earlier compilation, the recorded results are reused;
-//! otherwise, the block is expanded again.
+//! Skips unchanged nested templates and group members during incremental compilation.
+//!
+//! The unit of skipping is a [block](crate::compile::blocks). If the digest of a block's inputs
+//! (its key) matches the earlier compilation, the saved results are reused. Otherwise, the block is
+//! compiled again.
 
 use std::collections::BTreeMap;
 use std::fmt::Debug;
@@ -15,14 +17,15 @@ use crate::compile::blocks::{BlockId, Digest, Expansion, Hasher, member_run};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::ResourceCompiler;
 
-/// Amount by which each skipped resource raises the budget's step limit. The resource is not
-/// compiled, but the enclosing templates and groups still spend steps to list it.
+/// Steps added to the work budget for each resource that incremental compilation skips. A skipped
+/// resource still costs some work, because its enclosing templates and groups must list it.
 const STEPS_PER_SKIPPED_RESOURCE: u64 = 100;
 
 /// The outputs of a nested template, by name.
 pub(super) type Outputs = BTreeMap<String, Value>;
 
-/// Identifies a block and its inputs.
+/// The cache key for incremental compilation of a nested template or a range of group members: its
+/// id, and digests of its inputs and source positions.
 #[derive(Clone)]
 pub(super) struct BlockKey {
     pub(super) id: BlockId,
@@ -30,9 +33,12 @@ pub(super) struct BlockKey {
     location: Digest,
 }
 
-/// Splits `names` into runs of adjacent members with the same [`member_run`], and returns each
-/// run's number and index range. The number is `None` if the run cannot be reused as a block:
-/// either its names are not numeric, or the same number occurs in another run.
+/// Splits a group's member `names` into the chunks that incremental compilation can skip. Adjacent
+/// members with the same [`member_run`] form a chunk. Returns each chunk's run number and its range
+/// in `names`.
+///
+/// The number is `None` if the chunk cannot be skipped: its names are not numeric, or another chunk
+/// has the same number.
 pub(super) fn member_runs(names: &[String]) -> Vec<(Option<u64>, Range<usize>)> {
     let mut runs: Vec<(Option<u64>, Range<usize>)> = Vec::new();
     let mut counts: BTreeMap<Option<u64>, usize> = BTreeMap::new();
@@ -52,9 +58,11 @@ pub(super) fn member_runs(names: &[String]) -> Vec<(Option<u64>, Range<usize>)> 
 }
 
 impl ResourceCompiler<'_, '_> {
-    /// Computes the key that shows whether the contents of `composite` have changed since the
-    /// earlier compilation. The key hashes `inputs`, the scope and the providers. Returns `None` if
-    /// incremental compilation is disabled or another block is still open.
+    /// Hashes `inputs`, the scope and the providers of the nested template or group `composite`.
+    /// Incremental compilation compares the result with the earlier compilation to detect changes.
+    ///
+    /// Returns `None` if incremental compilation is disabled, or if an enclosing block is already
+    /// being recorded.
     pub(super) fn block_key(
         &self,
         inputs: &impl Debug,
@@ -79,8 +87,8 @@ impl ResourceCompiler<'_, '_> {
         })
     }
 
-    /// Calls `expand` to compile a block. If `key` shows that the block is unchanged since the
-    /// earlier compilation, reuses the recorded result instead.
+    /// Compiles a nested template or a range of group members by calling `expand`. If the input
+    /// digests in `key` match the earlier compilation, skips the call and reuses the saved result.
     pub(super) fn expand_block(
         &mut self,
         key: Option<BlockKey>,
@@ -105,8 +113,9 @@ impl ResourceCompiler<'_, '_> {
         expanded.blocks.open(&id);
         let outputs = expand(self, expanded, &mut own);
         let resources = &expanded.resources[begin..];
-        // Do not reuse a block that produced warnings or contains an unexpanded deployment group.
-        // Whether such a group expands depends on the deployed stack.
+        // Later compilations must not skip this block in two cases. If the block produced warnings,
+        // skipping would lose them. If the block contains a deployment group that was kept as a
+        // single resource, that decision depends on the deployed stack.
         let mut definitions = resources.iter().filter_map(|it| it.definition.as_ref());
         if self.collector.warnings() > warnings
             || definitions.any(|it| Group::named(&it.type_name).is_some())
@@ -130,8 +139,9 @@ impl ResourceCompiler<'_, '_> {
         outputs
     }
 
-    /// Applies the side effects that expanding a skipped block would have had: adds the block's
-    /// files and parameters to `uses`, and counts the block towards the size limits.
+    /// Accounts for a block that is skipped instead of compiled, using the `earlier` record of its
+    /// compilation. Adds the files and parameters that the block needs to `uses`, and counts its
+    /// resources towards the size limits.
     fn repeat(
         &mut self,
         earlier: &Expansion,
@@ -150,8 +160,9 @@ impl ResourceCompiler<'_, '_> {
     }
 }
 
-/// Builds a partial [`Expansion`] from the block's `resources`: their counts, types and outside
-/// references. The other fields have default values.
+/// Summarizes freshly compiled `resources`, so that a later compilation can skip the block `id`.
+/// Fills in the resource counts, types and references to other blocks. The other fields of the
+/// [`Expansion`] keep their defaults.
 fn describe(id: &BlockId, resources: &[CompiledResource]) -> Expansion {
     let mut expansion = Expansion::default();
     for resource in resources {

@@ -1,4 +1,5 @@
-//! Collects the facts about other resources that a group needs for its expansion.
+//! Looks up the information that expanding a group needs from other resources in the stack, such as
+//! a launch configuration or a software config.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,7 +19,8 @@ use crate::compile::resource::ResourceCompiler;
 use crate::function;
 
 const LAUNCH_CONFIG_TYPE: &str = "AWS::AutoScaling::LaunchConfiguration";
-/// Length of the digest of a group's inputs, in bytes before hex encoding.
+/// Length of the digest of the resources that a software deployment group references, in bytes
+/// before hex encoding.
 const INPUTS_BYTES: usize = 8;
 
 impl ResourceCompiler<'_, '_> {
@@ -48,8 +50,8 @@ impl ResourceCompiler<'_, '_> {
             found.stack_name = composite.stack_name(scope);
         }
         if group.is_deployment() && composite.update_policy.get("rolling_update").is_some() {
-            // Skip no blocks, because `inputs_digest` needs the bodies of the resources inside
-            // nested templates and groups.
+            // Disable incremental compilation. `inputs_digest` reads the definitions of resources
+            // inside nested templates and groups, and skipped resources have none.
             expanded.blocks.reject_all();
             found.inputs = inputs_digest(properties, &siblings(scope, expanded));
         }
@@ -78,9 +80,11 @@ fn declares_several_groups(scope: Scope<'_>) -> bool {
 
 type Siblings<'e> = BTreeMap<&'e str, &'e Definition>;
 
-/// Returns the definitions compiled so far for the current template, including nested resources.
-/// Omits the groups for which `Group::reads_siblings` is true. Whether such a group is already
-/// compiled depends on the declaration order, which must not affect the result.
+/// Returns the definitions that a group may read during its expansion: the resources of the current
+/// template that are already compiled, including nested resources.
+///
+/// Omits other groups that also read definitions (`Group::reads_siblings`). Whether those are
+/// compiled yet depends on the declaration order, which must not affect the result.
 fn siblings<'e>(scope: Scope<'_>, expanded: &'e ExpandedResources) -> Siblings<'e> {
     let path = scope.level.path;
     let latest = expanded.resources.iter().rev();
@@ -116,9 +120,11 @@ fn launch_config(properties: &Entries, siblings: &Siblings<'_>) -> Option<Member
     })
 }
 
-/// Returns a digest of the resources in the same template that a deployment group's properties
-/// reference, directly or indirectly. A new digest starts a rolling update. The `servers` property
-/// is excluded, because adding a server requires no such update.
+/// Hashes the resources that a software deployment group uses, such as its software config. A
+/// change in the digest starts a rolling update.
+///
+/// Follows references transitively within the same template. Ignores the `servers` property,
+/// because adding a server must not update the other deployments.
 fn inputs_digest(properties: &Entries, siblings: &Siblings<'_>) -> String {
     let mut references = BTreeSet::new();
     for (_, value) in properties.iter().filter(|(name, _)| *name != SERVERS) {

@@ -37,8 +37,8 @@ impl<'a> SizeEstimator<'a> {
         }
     }
 
-    /// Returns the minimum number of resources that a root-level resource expands to, not counting
-    /// the resource itself.
+    /// Returns a lower bound on the number of resources nested inside `resource`, which is declared
+    /// in the root template. `resource` itself is not counted.
     pub(crate) fn minimum(&mut self, resource: NodeRef<'_>) -> usize {
         // Return 0 if the environment has per-resource type aliases. Such an alias can change the
         // type of any nested resource, so the declared types prove no minimum.

@@ -113,8 +113,9 @@ impl ResourceCompiler<'_, '_> {
 }
 
 impl Composite<'_> {
-    /// Returns a copy that uses the `timeout` property as the timeout of each nested resource,
-    /// unless the composite already has a timeout.
+    /// Applies the `timeout` property of an `OS::Heat::Stack`, in minutes. Returns a copy of `self`
+    /// whose nested resources each inherit that timeout. A timeout in the resource's own settings
+    /// takes precedence.
     fn with_stack_timeout(&self, properties: &Entries) -> Self {
         let minutes = properties
             .get("timeout")

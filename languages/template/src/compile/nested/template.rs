@@ -32,7 +32,8 @@ use crate::tree::Tree;
 pub(crate) struct LoadedTemplate {
     /// The path under which the file was supplied.
     pub(crate) path: String,
-    /// Whether the source is the file at `path`, as opposed to the value of a property.
+    /// Whether the template was loaded from the file at `path`. False if the template was given
+    /// inline, in the `template` property of an `OS::Heat::Stack`.
     pub(super) is_file: bool,
     pub(crate) tree: Tree,
     pub(crate) source: SourceId,
@@ -202,9 +203,9 @@ impl LoadedTemplate {
         let mut reporter = Reporter { collector, source };
         let tree = translate_legacy(tree, scope.limits, &mut reporter)?;
         let footprint = tree.root().footprint();
-        // Charge the syntax tree to the memory budget, because the tree is cached for all instances
-        // of the template. `footprint` measures the template as `Value`s, and tree nodes need a
-        // quarter of that memory.
+        // The syntax tree stays cached for all uses of the template, so charge it to the memory
+        // budget. The tree takes about a quarter of `footprint`, which is the template's size as
+        // `Value`s.
         if let Err(exhausted) = budget::retain(text.len() + footprint / 4) {
             reporter.error(tree.root(), "", exhausted);
             return None;

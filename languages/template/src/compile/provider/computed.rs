@@ -1,11 +1,10 @@
-//! Handles provider configurations that read attributes of resources or data sources.
+//! Handles provider settings that are computed from the attributes of resources or data sources.
 //!
-//! Non-secret expressions are stored in the body of each resource that uses the provider. As with a
-//! property, a change in a referenced value changes the resource's fingerprint.
+//! A non-secret expression is stored in each resource that uses the provider. If a referenced value
+//! changes, those resources are updated, just as for a property.
 //!
-//! Secret expressions are stored with the provider's other secrets. The resources that these
-//! expressions read are dependencies for ordering only, so a renewed access token updates no
-//! resource.
+//! A secret expression is stored with the provider's other secrets. Its references only determine
+//! the order of operations. Renewing an access token therefore updates no resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +21,8 @@ use crate::environment::Environment;
 use crate::function::Function;
 use crate::tree::NodeRef;
 
-/// The parts of a configuration that are evaluated when the provider is called.
+/// The provider settings that reference resources. They are stored as expressions, and evaluated
+/// when the provider is called.
 #[derive(Clone, Default)]
 pub(crate) struct Expressions {
     pub(super) public: Entries,
@@ -71,8 +71,9 @@ impl Expressions {
         1 + body::resource_depth(&self.public).max(body::resource_depth(&self.secret))
     }
 
-    /// Encodes the public expressions, and the names that the secret expressions reference. The
-    /// result identifies the expressions, but contains no secret values.
+    /// Returns bytes that identify the provider's computed settings without revealing secrets.
+    /// Non-secret expressions are encoded in full. For secret expressions, only the names of the
+    /// referenced resources and attributes are included.
     pub(super) fn identity(&self) -> Vec<u8> {
         let name = |it: &Reference| {
             let parts = [&it.resource].into_iter().chain(&it.attribute);
@@ -83,9 +84,11 @@ impl Expressions {
     }
 }
 
-/// Removes the values that depend on resources from `config`, and returns them as `(public,
-/// secret)`. `pointer` is the JSON pointer of `config` in the whole configuration. `in_secret` is
-/// true if the name of an enclosing key indicates a secret.
+/// Moves the provider settings that reference resources out of `config`, and returns them as
+/// `(public, secret)`.
+///
+/// The function recurses into nested maps. `pointer` is the JSON pointer of the current map.
+/// `in_secret` is true below a key whose name suggests a secret, such as `password`.
 fn take_pending(
     config: &mut Entries,
     pointer: &mut String,
@@ -106,9 +109,9 @@ fn take_pending(
             config.insert(key, value);
         } else if in_secret
             || has_secret(&value)
-            // A location, such as the address of a target cluster, stays public even if it is read
-            // from a secret attribute. Only public values are fingerprinted, and objects must
-            // follow the cluster when its address changes.
+            // A setting that reads a secret attribute is normally secret too. Locations, such as a
+            // cluster's address, are the exception. Resources must be updated when their location
+            // changes, and only public settings take part in change detection.
             || (!is_location(pointer) && reads_secret(&value, resources))
         {
             secret.insert(key, value);
@@ -135,7 +138,8 @@ fn reads_secret(value: &Value, resources: &dyn Neighbours) -> bool {
     })
 }
 
-/// Returns whether a `providers` section may refer to a resource, depending on the conditions.
+/// Returns whether the `providers` section of the template or the environment contains `get_attr`
+/// or `get_resource`. Conditions are not evaluated, so a call in an untaken branch counts too.
 pub(crate) fn may_read_resources(section: Option<NodeRef<'_>>, environment: &Environment) -> bool {
     let functions = [Function::GetAttr.name(), Function::GetResource.name()];
     let mut nodes = Vec::from_iter(section);
@@ -163,9 +167,12 @@ impl Providers {
         providers.flat_map(|provider| &provider.expressions.secret_references)
     }
 
-    /// Returns a dummy output that has the same references as the providers' secret settings. A
-    /// nested template exposes only the outputs that a definition or an output references, so those
-    /// settings could not read them otherwise.
+    /// Returns a dummy output that references everything that the providers' secret settings
+    /// reference.
+    ///
+    /// The compiler makes a nested template's output available only if a resource or an output
+    /// references it. Secret settings are neither, so the dummy output requests those values for
+    /// them.
     pub(crate) fn secret_readers(&self) -> Option<CompiledOutput> {
         let references: Vec<Reference> = self.secret_references().cloned().collect();
         (!references.is_empty()).then(|| CompiledOutput {
@@ -176,9 +183,9 @@ impl Providers {
         })
     }
 
-    /// Ignores changes to the data source attributes that are used only in the secret settings of
-    /// providers. Such an attribute is typically an access token, which differs on every read and
-    /// must not count as drift.
+    /// Keeps renewed access tokens from counting as drift. A data source that supplies a provider's
+    /// token returns a new value on every read. Changes to a data source attribute are therefore
+    /// ignored if only secret provider settings use that attribute.
     pub(crate) fn ignore_renewals(
         &self,
         resources: &mut [CompiledResource],

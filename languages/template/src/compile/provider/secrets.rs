@@ -8,10 +8,13 @@ use anneal_definition::{Limits, ParameterValue, ParameterValues};
 use crate::function::Function;
 use crate::tree::{NodeRef, Tree};
 
-/// Prepares a rollback by copying the current provider secrets from `now` into `values`, the
-/// parameters of the target revision. Passwords may have been rotated since that revision, and the
-/// rollback also needs credentials to delete newer objects. `texts` holds the target revision's
-/// head (the template without resources) and environment.
+/// Prepares a rollback by copying the current provider secrets (`now`) into the parameters of the
+/// target revision (`values`).
+///
+/// The target's own secrets are not enough. Passwords may have been rotated since, and deleting
+/// newer objects may need newer credentials.
+///
+/// `texts` holds the target's template, without its resources, and the target's environment.
 pub fn carry_provider_secrets(
     values: &mut ParameterValues,
     now: &ParameterValues,
@@ -34,7 +37,8 @@ pub fn carry_provider_secrets(
     }
 }
 
-/// Returns the parameters that the `providers` sections in `texts` reference by name.
+/// Returns the names of the parameters that provider configurations read. `texts` holds a stored
+/// template and its environment, each of which may have a `providers` section.
 fn parameters_of_providers(texts: [&str; 2]) -> BTreeSet<String> {
     let mut names = BTreeSet::new();
     // Stored documents were parsed successfully before. Skip any document that fails to parse now.

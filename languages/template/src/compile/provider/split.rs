@@ -25,7 +25,8 @@ pub(crate) fn is_secret_name(name: &str) -> bool {
 /// Splits a configuration into its public and secret parts.
 pub(super) fn split_secrets(config: Value) -> (Value, Map<String, Json>) {
     let Value::Map(entries) = config else {
-        // The whole configuration comes from a hidden parameter.
+        // The configuration is not a plain map, which means that it comes entirely from a hidden
+        // parameter. Treat every setting as secret.
         let secret = match config.to_json() {
             Json::Object(secret) => secret,
             _ => Map::new(),

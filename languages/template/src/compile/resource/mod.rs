@@ -65,8 +65,8 @@ const MAX_NAME_CHARS: usize = 255;
 /// Estimated memory usage of a compiled resource in bytes, excluding its body, source and files.
 const RESOURCE_BYTES: usize = 600;
 
-/// A resource whose condition and type are resolved, but whose properties are not compiled yet. All
-/// resources of a template are outlined before any is compiled.
+/// The result of the compiler's first pass over a resource, which resolves only its condition and
+/// type. That pass covers all resources of a template before any properties are compiled.
 pub(crate) struct Outline<'t, 'a> {
     pub(crate) name: &'t str,
     pub(crate) entry: Entry<'t>,
@@ -134,7 +134,8 @@ pub(crate) struct StackContext<'a> {
     pub(crate) providers: &'a Providers,
     /// The parameter values of the previous revision, which include the stored state of groups.
     pub(crate) previous: Option<&'a ParameterValues>,
-    /// The nested template or group to capture for inspection.
+    /// Set if the stack is being compiled in order to inspect a nested template or group. The
+    /// compiler records that target's parameters, outputs and members here.
     pub(crate) inspection: Option<&'a InspectionTarget>,
     pub(crate) deployed: Deployed<'a>,
 }
@@ -146,7 +147,8 @@ pub(crate) struct ResourceCompiler<'a, 'c> {
     pub(crate) context: StackContext<'a>,
     conditions: &'a Conditions,
     pub(crate) templates: TemplateCache,
-    /// Cache of resolved types. Not used for lookups if the registry has aliases.
+    /// Caches the resolved type and schema for each type name. Lookups bypass the cache if the
+    /// environment's `resource_registry` defines aliases.
     types: BTreeMap<String, ResolvedType<'a>>,
     plain_meta: Arc<Meta>,
     pub(crate) compiled_bytes: usize,
@@ -186,8 +188,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         }
     }
 
-    /// If `result` is an exhausted budget, reports it as an error on the resource `at` and returns
-    /// `None`.
+    /// Handles the `result` of charging the work budget. If the budget ran out, reports an error at
+    /// the resource `at` and returns `None`.
     pub(crate) fn charged(&mut self, result: ChargeResult, at: Entry<'_>) -> Option<()> {
         let Err(exhausted) = result else {
             return Some(());
@@ -198,7 +200,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         None
     }
 
-    /// Returns the implicit dependency rules of the types resolved so far.
+    /// Collects the rules for implicit dependencies (`ComesAfter`) from the schemas of all resource
+    /// types that this compiler has seen so far.
     pub(crate) fn rules(&self) -> ImplicitRules {
         let types = self.types.values();
         ImplicitRules::of(types.filter_map(|(name, schema)| Some((&**name, (*schema)?))))
@@ -356,7 +359,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         self.finish(outline, definition, &meta, uses, scope)
     }
 
-    /// Builds the resource's fragment, assembles the compiled resource and checks the size limits.
+    /// Assembles the compiled resource from its `definition` and its `Fragment`, which holds the
+    /// resource's source text and the files and parameters that it uses. Enforces the size limits.
     pub(crate) fn finish(
         &mut self,
         outline: &Outline<'_, 'a>,

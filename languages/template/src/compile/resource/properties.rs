@@ -86,7 +86,8 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         read
     }
 
-    /// Like [`Self::read`], for properties that are already folded.
+    /// Like [`Self::read`], but takes property values that were already evaluated as far as
+    /// possible, instead of syntax nodes.
     pub(super) fn read_values(&mut self, properties: Entries, resource: Entry<'t>) -> Entries {
         let mut read = Entries::new();
         let mut given = BTreeSet::new();

@@ -97,8 +97,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
     }
 
-    /// Validates already folded properties against `schema`. Problems are reported at the resource
-    /// `at`.
+    /// Validates `properties` against `schema`. The properties are evaluated values without source
+    /// positions, so all problems are reported at the resource entry `at`.
     pub(crate) fn read_values(
         &mut self,
         properties: Entries,

@@ -43,7 +43,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             Ok(resolved) => resolved,
             Err(message) => return report(message),
         };
-        // Heat's default environment still maps Neutron's former name.
+        // Neutron used to be called Quantum. Accept the old type names, as Heat's default
+        // environment does.
         let resolved = match resolved.strip_prefix("OS::Quantum::") {
             Some(name) if !is_template_file(name) => format!("OS::Neutron::{name}"),
             _ => resolved,
@@ -74,9 +75,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                     let facade = overridden.as_deref().unwrap_or(type_name);
                     let (source, position) = (self.source, node.position());
                     match self.check_facade(&loaded, type_name, facade, scope) {
-                        // Only warn if an existing stack uses an incompatible template in a
-                        // per-resource alias. Earlier releases did not check such aliases, and the
-                        // stacks that they accepted must still compile.
+                        // A per-resource alias maps the type to an incompatible template. Earlier
+                        // releases did not check for this, and stacks that they accepted must still
+                        // compile. For an existing stack, warn instead of failing.
                         Some(message)
                             if overridden.is_some() && self.context.previous.is_some() =>
                         {
@@ -98,9 +99,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 }
             };
         }
-        // An alias to a template is ignored inside that template, so that the template can wrap the
-        // type it overrides. If the type is unknown without the alias, report the include cycle
-        // that the alias would cause.
+        // The type is unknown, but the reason may be an alias that was ignored. Inside a template,
+        // aliases to that same template do not apply, so that it can wrap the type that it
+        // overrides. If such an alias exists, report the include cycle instead of an unknown type.
         if let Ok(target) = registry.resolve(resource, type_name)
             && let Some((target, _)) = files::find(scope.files, scope.level.folder, &target)
             && let Some(cycle) = include_cycle(chain, target, scope.files)
@@ -143,9 +144,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         ResourceKind::Invalid
     }
 
-    /// Checks that `template` has the properties and attributes needed to replace `facade`. The
-    /// facade is the resource type or template file that `type_name` would resolve to without the
-    /// alias to `template`.
+    /// Checks a registry alias that maps `type_name` to `template`. Without the alias, `type_name`
+    /// would resolve to `facade`, a resource type or another template. Returns a problem if
+    /// `template` lacks a property or attribute needed to replace `facade`.
     fn check_facade(
         &mut self,
         template: &LoadedTemplate,

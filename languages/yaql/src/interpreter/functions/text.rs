@@ -84,8 +84,8 @@ pub(super) fn split(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     }
 }
 
-/// Charges for finding one of several matches in `text`. A search can scan the entire remaining
-/// text but rarely does, so only a fraction of a full scan is charged.
+/// Charges the evaluation budget for one search in a loop over all matches in `text`. Each search
+/// could scan the rest of `text`, but rarely does, so the charge is a quarter of a full scan.
 fn charge_match(text: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<()> {
     evaluator.charge(1 + text.len() / (4 * BYTES_PER_STEP))
 }
@@ -423,9 +423,9 @@ pub(super) fn regex(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 const REGEX_COMPILE_STEPS: usize = 10_000;
 
 fn compile_regex(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<Item> {
-    // Count a fixed cost against this expression's step limit only. The thread's shared evaluation
-    // budget is charged separately by `compile_unanchored`, with the actual cost, which is low for
-    // a cached pattern.
+    // Two limits apply. This expression's own step limit pays a fixed cost here.
+    // `compile_unanchored` charges the thread's shared budget the actual cost, which is low if the
+    // pattern is cached.
     evaluator.count(REGEX_COMPILE_STEPS)?;
     let (compiled, bytes) = compile_unanchored(pattern, flags)?;
     evaluator.allocate(bytes)?;

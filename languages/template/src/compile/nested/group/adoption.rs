@@ -1,4 +1,5 @@
-//! Rebuilds the stored state of a group from the member names in an exported stack.
+//! Imports groups from a stack export. An export lists only the names of a group's members, so this
+//! module derives the group's stored state from those names.
 
 use std::collections::BTreeSet;
 
@@ -14,13 +15,11 @@ use crate::environment::is_template_file;
 /// numbering is stored as a removed member, so this also bounds the size of the removed list.
 const MAX_MEMBER_NUMBER: u64 = 100_000;
 
-/// Builds the stored state of `group`, which is being adopted from an exported stack, and adds the
-/// state to `values`. `members` lists the member names, oldest first. Returns these names, which
-/// adoption does not change.
+/// Initializes the stored state of `group` in `values` when the group is imported from a stack
+/// export. `members` lists the member names, oldest first. Returns the same names.
 ///
-/// An export does not always include a group's type, for example inside a nested template. In that
-/// case, the state gets the keys of every group type, and the compiler reads only the keys of the
-/// actual type.
+/// An export may omit the group's type, for example inside a nested template. The state then
+/// includes the fields for every group type, and the compiler later reads only those that apply.
 pub fn adopt_group(
     values: &mut ParameterValues,
     group: &str,

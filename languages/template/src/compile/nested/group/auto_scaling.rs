@@ -20,7 +20,8 @@ use anneal_definition::ProblemCode;
 const MEMBERS: &str = "members";
 /// The state key for the next unused member number. Omitted if the number is `first + size`.
 const NEXT: &str = "next";
-/// The state key for the digest of the availability zones. Omitted if they are not known.
+/// The key under which a scaling group's stored state holds a digest of its availability zones.
+/// Omitted if the zones are not known.
 const ZONES: &str = "zones";
 
 /// The numbers of a group's members.
@@ -50,7 +51,8 @@ impl MemberNumbers {
         self.members.windows(2).any(|pair| pair[1] != pair[0] + 1)
     }
 
-    /// Resizes the group to `size` members, of which at most `reused` exist already.
+    /// Resizes the group to `size` members. Keeps at most `reused` of the existing members, and
+    /// assigns new numbers to the rest.
     fn resize(
         &mut self,
         size: usize,
@@ -92,9 +94,11 @@ impl MemberNumbers {
         self.members = survivors.into_iter().collect();
     }
 
-    /// Writes the member numbers and the next unused number to `state`, unless they follow from the
-    /// `first` and `size` fields. Omitting them keeps the stored bytes of a consecutively numbered
-    /// group the same in every release.
+    /// Stores the member numbers and the next unused number in `state`.
+    ///
+    /// For consecutively numbered members, both can be derived from the `first` and `size` fields,
+    /// and are omitted. The stored state of such a group thus stays byte-identical to that of
+    /// earlier releases.
     fn write(&self, state: &mut Json) {
         if self.has_gaps() {
             state[MEMBERS] = json!(self.members);
@@ -105,7 +109,8 @@ impl MemberNumbers {
     }
 }
 
-/// Initializes `state` for an adopted group. `numbers` holds its member numbers in ascending order.
+/// Initializes the stored `state` of a scaling group that is imported with existing members.
+/// `numbers` holds their member numbers in ascending order.
 pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
     let numbers = MemberNumbers {
         next: numbers.last().map_or(0, |last| last + 1),
@@ -117,7 +122,8 @@ pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
     numbers.write(state);
 }
 
-/// Initializes `state` for an adopted group whose members keep their `names`, oldest first.
+/// Initializes the stored `state` of a group that is imported with existing members. The members
+/// keep their `names`, which must be ordered oldest first.
 pub(super) fn adopt_named(names: &[String], state: &mut Json) {
     // An adopted name may start with a number, as in `3-1f0c9a2e`. Assign numbers above the highest
     // such number, so that no new member reuses it.
@@ -223,8 +229,8 @@ pub(super) fn members(
         SCALED_MS: state.number(SCALED_MS),
     });
     if exchanged.is_some() {
-        // The rolling update adds members to satisfy `min_in_service`. Clear the setting, so that
-        // it does not also reduce the batch size.
+        // `min_in_service` can be met by adding members or by using smaller batches. This update
+        // adds members, so clear the setting to keep the full batch size.
         updates["min_in_service"] = Json::Null;
     }
     let mut batches = Batches::of(&member, size.members, &updates, continued, &mut now);
@@ -320,8 +326,9 @@ pub(in crate::compile::nested) fn keep_across_rollback(
     let restored = Json::Object(earlier.clone());
     let next = MemberNumbers::read(&StoredGroupState(Some(present))).next;
     if next > MemberNumbers::read(&StoredGroupState(Some(&restored))).next {
-        // Remove `LAST_SCALING` and append it again after `NEXT`, to match the key order that
-        // `members` writes. The order matters because stored values are compared as bytes.
+        // Stored states are compared as bytes, so the keys must be in the order that `members`
+        // writes them: `NEXT` before `LAST_SCALING`. Take `LAST_SCALING` out here, and append it
+        // again below.
         let last = earlier.shift_remove(LAST_SCALING);
         earlier.insert(NEXT.to_owned(), next.into());
         if restored["size"] == 0 {

@@ -47,8 +47,9 @@ impl Deployed<'_> {
         let state = previous.and_then(|all| all.get(&format!("{GROUP_STATE_PREFIX}{stored}")));
         let is_expanded = state.map(|state| state.value[SINGLE] != true);
         let Some(stack) = self.groups else {
-            // No deployed stack is available. Assume a new stack if no previous revision exists and
-            // a whole template is being validated, in which case `former_names` is set.
+            // No deployed stack can be queried, as during validation. Without stored state, expand
+            // the group only if the stack appears to be new. That means no previous revision, and a
+            // whole template (`former_names` is set only for a whole template).
             let is_new = previous.is_none() && self.former_names.is_some();
             return is_expanded.unwrap_or(is_new);
         };

@@ -14,11 +14,13 @@ pub(in crate::compile::nested) const SERVERS: &str = "servers";
 /// collects each member's `deploy_stdout`.
 pub(in crate::compile::nested) const ATTRIBUTES: [&str; 3] =
     ["deploy_stdouts", "deploy_stderrs", "deploy_status_codes"];
-/// The key in a deployment group's stored state that lists the members adopted from an exported
-/// stack. The list is needed only until the server ids are known.
+/// A key in the stored state of a software deployment group that was imported from a stack export.
+/// Its value lists the imported members. The list is used in place of the `servers` property until
+/// the server ids are known.
 pub(super) const ADOPTED: &str = "adopted";
-/// The key in a deployment group's stored state that is set if the exported stack listed the group
-/// as a single resource. Such a group is not expanded into members.
+/// A flag in the stored state of a software deployment group. Set if the group was imported from a
+/// stack export that listed the group as one resource. Such a group stays a single resource,
+/// instead of expanding to a deployment per server.
 pub(super) const SINGLE: &str = "single";
 
 /// Maps a group attribute to the member attribute that it collects, for example `deploy_stdouts` to
@@ -96,9 +98,11 @@ pub(super) fn members(
     })
 }
 
-/// Returns a provisional `servers` map for the adopted deployment group at `path`, for use until
-/// the real value is known. The map has an entry for each adopted member. If these members were not
-/// declared, their deployments would be created and run again.
+/// Returns a provisional `servers` property for the imported software deployment group at `path`,
+/// with an entry per imported member.
+///
+/// This keeps the members declared until the real value is known. Otherwise, they would later be
+/// created as new deployments and run a second time.
 pub(in crate::compile::nested) fn adopted_servers(path: &str, state: &Json) -> Option<Value> {
     let names = StoredGroupState(Some(state)).names(ADOPTED);
     let resolver = format!("{path}{RESOLVER_SUFFIX}");

@@ -18,8 +18,9 @@ pub(super) const NAMES: &str = "names";
 /// The key in a group's stored state that is set if the attribute `resource.N` means the member at
 /// position `N`, as in Heat. Without the key, `resource.N` means the member numbered `N`.
 pub(super) const BY_POSITION: &str = "by_position";
-/// The key in a group's stored state that is set if the group follows Heat's conventions. The names
-/// of new members may then get a suffix that makes them unique in the stack.
+/// A flag in a group's stored state, set if the group follows Heat's conventions. New members of
+/// such a group may get names like `7-1f0c9a2e` instead of `7`, so that their names are unique in
+/// the stack.
 const UNIQUE: &str = "unique";
 /// Length of the suffix of a unique name, in bytes before hex encoding.
 const SUFFIX_BYTES: usize = 4;
@@ -27,8 +28,9 @@ const SUFFIX_BYTES: usize = 4;
 /// The names of a group's members.
 pub(super) struct MemberNames {
     pub(super) names: Vec<String>,
-    /// Maps `N` in the attribute `resource.N` to the name of the selected member. Has no entry if
-    /// the member's name is `N` itself.
+    /// A template reads a group member through the attribute `resource.N`. This map gives the
+    /// member's name for each `N`, such as `7-1f0c9a2e`. Members that are simply named `N` are
+    /// omitted.
     pub(super) selectors: BTreeMap<String, String>,
 }
 

@@ -13,8 +13,8 @@ use crate::compile::nested::batches::short_digest;
 pub(in crate::compile::nested) const REMOVAL_POLICIES: &str = "removal_policies";
 /// The only key allowed in an item of `removal_policies`. Its value lists the members to remove.
 const RESOURCE_LIST: &str = "resource_list";
-/// The key in a group's stored state that records which member each reference in `removal_policies`
-/// removed. See [`Removals::resolved`].
+/// `removal_policies` can identify a member by an id or address instead of by name. This key in the
+/// group's stored state records which member each such entry removed. See [`Removals::resolved`].
 pub(super) const RESOLVED: &str = "resolved";
 
 /// The result of applying `removal_policies`.
@@ -24,10 +24,11 @@ pub(super) struct Removals {
     pub(super) members: Vec<String>,
     /// The names of removed members, which are not reused.
     pub(super) removed: BTreeSet<String>,
-    /// Records which member each `removal_policies` entry removed, for entries that use a reference
-    /// (such as a physical id) instead of a name. The map is stored because a reference cannot be
-    /// resolved once its member is deleted. Keys are digests of the references, which may be
-    /// secret.
+    /// For each `removal_policies` entry that gives an id or address instead of a name, the member
+    /// that the entry removed.
+    ///
+    /// The map is persisted, because an id cannot be resolved after its member is deleted. The
+    /// entries may be secret, so the keys are their digests.
     pub(super) resolved: BTreeMap<String, String>,
     /// All entries of `removal_policies`.
     pub(super) listed: BTreeSet<String>,
@@ -75,10 +76,11 @@ pub(super) fn apply(
         let references = deployed.references(before.path, &existing);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
     }
-    // An entry can identify a member by a reference, such as its physical id. Exports and older
-    // stacks do not record which member such an entry removed, so an unresolved entry could mean
-    // any removed member. Keep all those names removed: reusing a name would push the
-    // highest-numbered member out of the group.
+    // An entry can name a member by its physical id. For imported and older stacks, no record says
+    // which member such an entry removed, so it could be any previously removed member.
+    //
+    // Keep all those names marked as removed. If a name became available again, a new member would
+    // take it, and the highest-numbered member would be deleted to keep the group's size.
     let is_unresolved = |entry: &String| {
         entry.parse::<usize>().is_err() && !removals.resolved.contains_key(&digest(entry))
     };
@@ -110,12 +112,12 @@ impl Removals {
         self.resolved.insert(digest(reference), member.to_owned());
     }
 
-    /// Removes the member that the `removal_policies` item `entry` identifies by a reference, such
-    /// as an id or an address. Returns `false` if no member matches.
+    /// Handles a `removal_policies` entry that gives a member's id or address instead of its name.
+    /// Removes the matching member, or returns `false` if none matches.
     ///
-    /// An entry can remove a member only in the revision that adds the entry; a later match is only
-    /// a warning. Otherwise, an unchanged template could delete a new member that happens to get an
-    /// address from an old entry.
+    /// An entry takes effect only in the revision that adds it. A later match causes only a
+    /// warning. Otherwise, a new member that happens to reuse a listed address would be deleted
+    /// without any template change.
     fn match_reference(&mut self, entry: &str, references: &MemberReferences, label: &str) -> bool {
         let Some(member) = references.members.get(entry) else {
             return false;

@@ -78,7 +78,8 @@ fn resource_group() -> Properties {
     ]
 }
 
-/// Returns the properties of a deployment group. The members validate all of them except `servers`.
+/// Returns the property schemas of a software deployment group. Properties other than `servers` are
+/// passed on to the member deployments, which perform the full validation.
 fn deployment_group(group: Group) -> Properties {
     let of = PropertySchema::of;
     let config = PropertySchema {

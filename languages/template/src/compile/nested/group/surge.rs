@@ -6,17 +6,18 @@
 
 use serde_json::Value as Json;
 
-/// Returns how many members a rolling update must create first to satisfy `min_in_service`. The
-/// same number of old members is deleted afterwards. Returns `None` if `policy` requires no member
-/// to stay in service. The group has `present` members before the update, and `size` members
-/// afterwards.
+/// Returns how many extra members a rolling update must create so that `min_in_service` members
+/// stay available while a batch is updated. As many old members are deleted afterwards.
+///
+/// `present` is the group's size before the update, and `size` is the size afterwards. Returns
+/// `None` if no member has to stay in service.
 pub(super) fn exchanged_members(policy: &Json, present: usize, size: usize) -> Option<usize> {
     let number = |name: &str| usize::try_from(policy[name].as_u64()?).ok();
     let in_service = number("min_in_service")?.min(present).min(size);
     let batch_size = number("max_batch_size").unwrap_or(1).max(1).min(size);
-    // The update needs `in_service` members plus a batch. The larger of the old and new size is
-    // already available, because members that a resize adds or removes are in service during the
-    // update.
+    // During the update, `in_service` members must be available in addition to the batch being
+    // updated. The group already has `max(present, size)` members at that time, because members
+    // that a resize adds or removes are running during the update. Return the shortfall.
     (in_service > 0).then(|| (in_service + batch_size).saturating_sub(present.max(size)))
 }
 

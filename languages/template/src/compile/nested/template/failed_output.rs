@@ -1,8 +1,10 @@
-//! Handles references to a nested template's output whose evaluation fails.
+//! Handles errors in the outputs of nested templates.
 //!
-//! The resource that represents a nested template fails if any of its referenced outputs fails. A
-//! reference from a parent's output should not break the stack in this way. The parent's output is
-//! therefore replaced with the same error, which removes the reference.
+//! A nested template is represented by a resource that evaluates the outputs that others reference.
+//! If such an output fails, that resource fails, and so does the stack.
+//!
+//! That is too severe if only an output of the parent template holds the reference. The compiler
+//! therefore replaces the parent's output with the same error, which removes the reference.
 
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, Reference, body};
