@@ -15,8 +15,9 @@ const NAMED_TYPES: [&str; 3] = [
     "OS::Nova::HostAggregate",
 ];
 
-/// Returns the scope in which an instance's ID is unique. If no endpoint was stored, equal IDs are
-/// assumed to refer to the same object.
+/// Determines when two OpenStack resources with equal IDs refer to the same object. Some IDs, such
+/// as names, are unique only within a region. If the object's endpoint was not stored, equal IDs
+/// are assumed to mean the same object.
 pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let (type_name, instance) = (request.type_name, request.instance);
     let id = instance.physical_id.unwrap_or_default();

@@ -1,5 +1,5 @@
-//! Generated names for objects whose name is a DNS label or a segment of a URL. The names of stacks
-//! and resources may contain characters that such a name cannot.
+//! Generates object names that are valid as a DNS label or a URL segment. A generated name includes
+//! the stack and resource names, so their special characters must be replaced.
 
 use anneal_provider::{CallContext, physical_name};
 use serde_json::Value;
@@ -17,18 +17,22 @@ pub(crate) fn label(ctx: &CallContext, max_bytes: usize) -> String {
     format!("{}{suffix}", &prefix[..prefix.len().min(room)])
 }
 
-/// Returns whether `label` could have produced `name` for any instance of this resource, ignoring
-/// the suffix after the last `-`. A truncated name never matches, because that name may belong to
-/// another resource.
+/// Returns whether `name` looks like a name that `label` generates for this resource. The part
+/// after the last `-` differs between instances, and is ignored.
+///
+/// A name that `label` had to truncate never matches, because another resource could have the same
+/// truncated name.
 pub(crate) fn is_label_of(ctx: &CallContext, name: &str) -> bool {
     let own = sanitized(&physical_name(ctx));
     let prefix = |name: &str| name.rsplit_once('-').map(|it| it.0.to_owned());
     name.len() == own.len() && prefix(name) == prefix(&own)
 }
 
-/// Prepares the object JSON `candidate` for adoption, which searches for the resource's generated
-/// name. If the object's `name` is the sanitized form of such a name (see `label`), replaces `name`
-/// with the unsanitized name. The cloud object is not modified.
+/// Undoes the effect of `label` on the `name` in the JSON `candidate`, without modifying the cloud
+/// object.
+///
+/// `label` replaces special characters in a resource's generated name, but adoption searches for
+/// the unmodified name.
 pub(crate) fn restore_name(ctx: &CallContext, candidate: &mut Value) {
     if candidate["name"]
         .as_str()

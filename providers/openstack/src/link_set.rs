@@ -20,9 +20,11 @@ use crate::object::descriptor::{TypeDescriptor, string_set};
 use crate::object::tag::require_properties;
 use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-/// JSON field for the ID of the target: the object that holds the links, such as a router. Each
-/// `TypeDescriptor` maps the property that names the target to this field. Referring to the same
-/// target by a different name then does not count as a change.
+/// JSON field for the ID of the object that holds the links, such as the router that holds a set of
+/// routes.
+///
+/// Each `TypeDescriptor` maps the property that names this object to this field. Values are then
+/// compared by ID, so another name for the same object is not a change.
 pub(crate) const TARGET: &str = "anneal:target";
 
 /// Operations on a kind of link. Each link is represented by a string that identifies it uniquely
@@ -82,8 +84,10 @@ fn target(id: &str) -> &str {
     id.split_once(':').map_or(id, |(target, _)| target)
 }
 
-/// Builds the object JSON for a set of links. The links are stored as the keys of a map, because
-/// drift detection ignores added keys. Links that others add therefore do not count as drift.
+/// Represents a set of links, such as a router's routes, as the JSON of a single object.
+///
+/// The links become the keys of a map. Drift detection ignores added map keys, so links that others
+/// add later do not count as drift.
 fn links_object(id: &str, joined: &BTreeSet<String>) -> Value {
     let joined: Values = joined
         .iter()

@@ -84,9 +84,10 @@ impl Location {
         })
     }
 
-    /// Returns the service URL that sorts first. This choice must not change between releases,
-    /// because the URL becomes part of stored `IdScope` values, which determine whether two equal
-    /// IDs refer to the same object.
+    /// Returns the service URL that sorts first.
+    ///
+    /// Every release must choose the same URL. The URL is stored as part of an `IdScope`, which
+    /// decides whether two equal IDs refer to the same object.
     pub(crate) fn endpoint(&self) -> Option<&str> {
         self.endpoints.first().map(String::as_str)
     }
@@ -124,8 +125,8 @@ pub(crate) fn declared(config: &Value) -> Values {
     config
 }
 
-/// Records which parts of the location have changed in the stack's configuration since the last
-/// operation.
+/// Whether the settings that select the project and the region have changed in the stack's provider
+/// configuration since the last operation on the object.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DeclaredChange {
     project: bool,
@@ -159,12 +160,15 @@ impl DeclaredChange {
 /// session is connected to.
 #[derive(Debug)]
 pub(crate) struct Mismatch {
-    /// Whether the location differs because the stack's configuration was changed. If `false`, the
-    /// engine's credentials select the wrong location, and replacing the object would lose its
-    /// data.
+    /// `true` if the user changed the stack's configuration to another location, so that the object
+    /// should be replaced.
+    ///
+    /// `false` if the engine's credentials merely point to the wrong location. A replacement would
+    /// then lose the object's data.
     pub(crate) is_declared: bool,
-    /// The error with which the operation fails. Not used if the stack's configuration moved the
-    /// object on purpose and the operation is the resulting replacement.
+    /// The error to return because the object is in a different location than the session. Unused
+    /// if the user changed the stack's location on purpose, and the operation is part of the
+    /// resulting replacement.
     pub(crate) failure: Failure,
 }
 
@@ -229,9 +233,9 @@ pub(crate) async fn locate(
     if id.is_empty() || kind.read(call, id).await?.is_none() {
         return mismatch(&stored, change.region);
     }
-    // The object was found at the current endpoint, so remember the stored endpoints as former URLs
-    // of this service. Only a UUID proves that the service is the same: a name or project ID could
-    // also exist in a different cloud.
+    // The object exists at the new URL, so the service has probably moved. Remember its old URLs,
+    // but only if the object's ID contains a UUID. An object with the same name or project ID could
+    // also exist in an unrelated cloud.
     if uuids(id).next().is_some() {
         former.add(service, &stored.endpoints);
     }

@@ -76,8 +76,9 @@ pub(crate) struct ObjectRecord {
     /// Whether the object was just imported. Cleared by the update that follows every import.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) imported: bool,
-    /// The request IDs of the snapshot restores already performed on the object, oldest first.
-    /// Stored so that no restore runs twice; see [`restore`].
+    /// The snapshot restores that have already run on this object, oldest first. Each restore
+    /// request has an ID, which is stored here so that the request never runs twice. See
+    /// [`restore`].
     #[serde(default, skip_serializing_if = "Vec::is_empty")]
     pub(crate) restores: Vec<String>,
     /// The properties of the last create or update, if the engine passed them with this call.
@@ -246,8 +247,9 @@ pub(crate) trait ResourceType: Send + Sync {
         true
     }
 
-    /// Returns the type-specific data to persist, based on the current object and the previous
-    /// record.
+    /// Returns the extra data that this resource type stores in `ObjectRecord::own` for later
+    /// calls. By default, takes the `TYPE_DATA` field of `object`, or else keeps the value from the
+    /// previous record.
     fn type_data(
         &self,
         object: &Value,
@@ -258,8 +260,9 @@ pub(crate) trait ResourceType: Send + Sync {
         data.cloned().unwrap_or_default()
     }
 
-    /// Returns the type-specific data that a create with `properties` would persist. Used to delete
-    /// an object whose create was lost.
+    /// Returns the value that a successful create with `properties` would have stored in
+    /// `ObjectRecord::own`. If a create is interrupted before storing that data, this result is
+    /// used to delete the object.
     async fn initial_type_data(
         &self,
         _call: &Call<'_>,
@@ -321,8 +324,8 @@ pub(crate) trait ResourceType: Send + Sync {
         by_fields(self, call, object, properties, name).await
     }
 
-    /// Adds the annotations that [`Self::type_data`] needs to an imported object's JSON. Does not
-    /// modify the cloud.
+    /// During an import, adds Anneal's internal fields to the object's JSON. [`Self::type_data`]
+    /// later builds the data to persist from these fields. Does not modify the object in the cloud.
     async fn annotate_import(
         &self,
         _call: &Call<'_>,
@@ -363,8 +366,8 @@ pub(crate) trait ResourceType: Send + Sync {
         ))
     }
 
-    /// Moves attachments that cannot be shared, such as ports, between an object and its
-    /// replacement.
+    /// Runs a step of a replacement on the old object. For example, an old server releases its
+    /// ports so that the new server can use them. Does nothing by default.
     async fn hand_over(
         &self,
         _call: &Call<'_>,
@@ -403,8 +406,9 @@ pub(crate) async fn update_fields<T: ResourceType + ?Sized>(
     if changed.contains("name") {
         set_name(call, properties, &mut body);
     }
-    // Add the tag only if the request overwrites the tagged field anyway. Otherwise the field is
-    // left untouched, because operators may have edited it.
+    // The ownership tag lives in a field such as `description`. If this update overwrites that
+    // field, include the tag again. Otherwise do not send the field, because an operator may have
+    // edited it.
     let tag_field = descriptor.tag.field();
     if tag_field.is_some_and(|field| body.contains_key(field)) {
         descriptor.tag.add_to(call.ctx, &mut body);
@@ -430,7 +434,8 @@ pub(crate) const TYPE_DATA: &str = "anneal:own";
 /// The result of searching for an object that was created by an earlier cluster whose state is
 /// lost.
 pub(crate) enum Leftovers {
-    /// The properties identify the object uniquely. Holds its ID, or `None` if it does not exist.
+    /// No search is needed, because only one object can match the properties. Holds that object's
+    /// ID, or `None` if the object does not exist.
     Identified(Option<String>),
     /// A list of candidates that the caller must search. If the object exists, it is in the list.
     Candidates(Vec<Value>),
@@ -447,8 +452,8 @@ pub(crate) struct Predecessor<'a> {
 }
 
 impl Predecessor<'_> {
-    /// Reads the predecessor's object. Returns `None` if the object was deleted or imported by
-    /// another stack.
+    /// Reads the object that is being replaced. Returns `None` if the object was deleted, or if its
+    /// ownership tag shows that another instance has imported it.
     pub(crate) async fn read(
         &self,
         call: &Call<'_>,

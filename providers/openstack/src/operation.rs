@@ -17,7 +17,8 @@ use crate::nova::KeyPair;
 use crate::object::{Call, ResourceType};
 use crate::ownership;
 
-/// A provider call on a single instance.
+/// The state of one provider call, such as a read or a delete: the cloud session, the resource
+/// type, and the stored state and location of the object.
 pub(crate) struct Operation<'a> {
     clouds: &'a Clouds,
     call: Call<'a>,
@@ -86,9 +87,11 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Checks whether the session is in a different cloud, region or project than the object. If
-    /// the stack's configuration asks for that move, returns the path `provider` as the reason to
-    /// replace the object. Any other mismatch is an error.
+    /// Detects that the user has moved the stack to another cloud, region or project. In that case,
+    /// returns `provider` as the changed property that forces a replacement.
+    ///
+    /// Returns `None` if the session is in the object's location. Fails if the location differs
+    /// although the stack's configuration has not asked for a move.
     pub(crate) async fn declared_move(&self) -> Result<Option<Vec<PropertyPath>>, Failure> {
         match self.mismatch().await? {
             None => Ok(None),
@@ -110,8 +113,10 @@ impl<'a> Operation<'a> {
         Ok(objection.is_some())
     }
 
-    /// Stores the location in `made`. If `get_resource` returns an attribute for this type, also
-    /// copies that attribute to `reference_id`.
+    /// Adds the object's location (project, region and endpoints) to the private data in `made`.
+    ///
+    /// For some types, the template function `get_resource` returns an attribute instead of the ID.
+    /// For those, also sets `reference_id` to that attribute.
     fn annotate(&self, made: &mut ObjectState) {
         self.location.store(made);
         if let Reference::Attribute(name) = &self.call.schema.reference {

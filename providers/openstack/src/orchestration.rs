@@ -78,8 +78,9 @@ impl Orchestration {
     }
 }
 
-/// Returns Heat's `resource_data` for a server whose implicit ports were imported with the server.
-/// These ports have no ownership tag, so only the record identifies them.
+/// Lists the ports that were imported together with a server, in the `resource_data` format of a
+/// Heat stack export. These ports have no ownership tag, so their IDs come from the server's stored
+/// record, `private`.
 pub(crate) fn resource_data(private: &[u8]) -> Option<Value> {
     let record = ObjectRecord::from_bytes(private)?;
     let ports = record.own["imported_ports"].as_object()?.keys();

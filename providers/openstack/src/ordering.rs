@@ -2,12 +2,16 @@
 
 use anneal_provider::{ComesAfter, TypeSchema};
 
-/// An implicit dependency, as `(other type, own property path, other property path)`. A resource of
-/// the other type is created first if the values at the two paths are equal.
+/// A dependency that templates need not declare, as `(other type, property of this type, property
+/// of the other type)`.
+///
+/// For example, `("OS::Neutron::Subnet", "network", "network")` on ports makes each port wait for
+/// the subnets with the same `network`.
 pub(crate) type ImplicitDependency = (&'static str, &'static str, &'static str);
 
-/// Adds implicit dependencies to `schema`. The paths also match deprecated property names such as
-/// `network_id`.
+/// Declares that resources of this type are created after certain related resources, even without a
+/// reference in the template. A property name such as `network` in `after` also matches its
+/// deprecated alias, `network_id`.
 pub(crate) fn comes_after(schema: &mut TypeSchema, after: &[ImplicitDependency]) {
     let with_aliases = |property_path: &str| {
         let word = |word: &str| match word {

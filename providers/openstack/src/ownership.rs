@@ -13,7 +13,8 @@ use crate::object::tag;
 use crate::object::tag::KEY;
 use crate::object::{Call, ResourceType};
 
-/// Immutable fields that distinguish successive objects with the same ID, by resource type.
+/// Pairs of resource type and immutable field. For these types, a deleted object's ID can be
+/// reused. A different value in the field reveals that the ID now names another object.
 const DISTINGUISHING_FIELDS: [(&str, &str); 2] = [
     ("OS::Nova::KeyPair", "public_key"),
     ("OS::Cinder::EncryptedVolumeType", "encryption_id"),
@@ -52,25 +53,25 @@ pub(crate) async fn objection(
         let reason = || format!("its `{field}` differs, so it is another object with the same id");
         return Ok((was.trim() != is.trim()).then(reason));
     }
-    // The ownership tag may name either this instance, or the owner that this instance last saw on
-    // the object. The second case covers an imported object that cannot be modified, and therefore
-    // keeps its previous owner's tag.
+    // Allow the deletion if the ownership tag names this instance, or is unchanged since this
+    // instance last saw the object. An immutable object cannot be retagged on import, so its tag
+    // still names the previous owner.
     let reported_owner = owner(descriptor, reported);
     Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
         Some(owner) => Some(format!("it is tagged as belonging to instance {owner}")),
-        // Tolerate a missing tag on an object with a generated ID. Users may edit the tag away, and
-        // generated IDs are never reused.
+        // The object has no ownership tag. Allow the deletion if the object had no tag before
+        // either, or if the cloud generated its ID. Generated IDs are never reused, so this is the
+        // same object, and a user has merely removed the tag.
         None if reported_owner.is_none() || is_generated(descriptor, id) => None,
         None => Some("it has no ownership tag, so it may be another object with that id".into()),
     })
 }
 
-/// Fails if `object` has a new ownership tag, which means that another instance has imported the
-/// object.
+/// Fails if another instance has imported `object`, as shown by a changed ownership tag.
 ///
-/// An update would revert the new owner's changes. The update would also store the new owner's tag
-/// as the last reported tag, and [`objection`] would then allow this instance to delete the object.
+/// Updating such an object would revert the new owner's changes. This instance would also remember
+/// the new tag as expected, and [`objection`] would then let it delete the object.
 pub(crate) fn require_not_imported(
     call: &Call<'_>,
     descriptor: &TypeDescriptor,
@@ -79,9 +80,9 @@ pub(crate) fn require_not_imported(
 ) -> Result<(), Failure> {
     let reported = last_reported(prior).and_then(|it| owner(descriptor, it));
     let is_other = |owner: &&str| *owner != call.ctx.instance_id && Some(*owner) != reported;
-    // Tolerate another instance's ownership tag on a volume that is restored from a backup. Cinder
-    // copies the tag from the volume that was backed up, and an interrupted call may not have
-    // corrected the tag yet.
+    // Restoring a backup makes Cinder copy the original volume's metadata, including its ownership
+    // tag. Anneal corrects the tag afterwards, but that call may have been interrupted. So accept
+    // another instance's tag on a volume that may have been restored.
     let is_set = |name| properties.get(name).is_some_and(|it| *it != "");
     let may_be_restored = descriptor.collection.service == Service::Volume
         && (is_set("backup_id") || is_set("restore"));

@@ -24,7 +24,8 @@ use crate::operation::Operation;
 use crate::schema::TypeCatalog;
 use crate::tenant::Keystone;
 
-/// How long a service may keep executing a request after the call was lost.
+/// How long an OpenStack service may keep working on a request after the provider call that sent
+/// the request was interrupted.
 const LAG: Duration = Duration::from_secs(5);
 
 /// Maximum number of concurrent reads per type. A single listing can serve this many reads.
@@ -96,8 +97,8 @@ impl OpenStackProvider {
     /// Applies defaults and aliases to `given`, and drops the engine's `suspended` flag.
     fn normalized(&self, type_name: &str, given: &Values) -> Values {
         let mut properties = self.types.complete(type_name, given);
-        // Add `restore` back. `complete` dropped the property, because `types.json` lists only
-        // Heat's properties.
+        // `types.complete` keeps only the properties that Heat defines (`types.json`). `restore` is
+        // Anneal's own property, so copy it back from `given`.
         if let Some(request) = given.get(restore::PROPERTY).filter(|it| it.is_object()) {
             properties.insert(restore::PROPERTY.to_owned(), request.clone());
         }
@@ -263,8 +264,9 @@ impl Provider for OpenStackProvider {
             ApplyRequest::Delete { prior, .. } => {
                 operation.require_same_location().await?;
                 if operation.is_foreign().await? {
-                    // The object belongs to another owner, so leave it in place. Return `Deleted`,
-                    // because with `Gone` the engine would discard the warning from `is_foreign`.
+                    // The object now has another owner, so do not delete it. `is_foreign` has
+                    // already emitted a warning. Return `Deleted` instead of `Gone`, because the
+                    // engine discards warnings for `Gone`.
                     return Ok(Applied::Deleted);
                 }
                 let before = complete(prior);
@@ -340,8 +342,9 @@ impl Provider for OpenStackProvider {
     }
 
     fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
-        // Adoption cannot create a duplicate: every object can be found by its tag, its name or the
-        // objects it links, and an ambiguous match is an error.
+        // No warning is needed, because adoption never overlooks an existing object and creates a
+        // second. Every object can be found by its ownership tag, its name or the objects that it
+        // links. An ambiguous match is an error.
         None
     }
 
@@ -382,9 +385,9 @@ impl Provider for OpenStackProvider {
     ) -> Result<(), Failure> {
         let operation = self.begin(ctx, request.type_name, request.predecessor);
         let operation = operation.await?;
-        // Do not transfer ports or addresses if the replacement is in another cloud, region or
-        // project. The session is connected to the new location, where the old properties' names
-        // would resolve to different objects.
+        // If the new object is in another cloud, region or project, do not transfer ports or
+        // addresses. The session is connected to that new location, where the names in the old
+        // properties could match unrelated objects.
         if operation.declared_move().await?.is_some() {
             return Ok(());
         }

@@ -9,8 +9,9 @@ use anneal_provider::{
 use serde::Deserialize;
 use serde_json::Value;
 
-/// The types whose objects hold no data, no address and no objects that others may have added.
-/// Recreating such an object from the template restores it completely.
+/// The resource types whose objects can be deleted and recreated from the template without losing
+/// anything. These objects hold no data, no allocated address, and no child objects that other
+/// users may have added.
 const STATELESS_TYPES: [&str; 25] = [
     "OS::Cinder::QoSAssociation",
     "OS::Cinder::Quota",
@@ -39,8 +40,10 @@ const STATELESS_TYPES: [&str; 25] = [
     "OS::Octavia::Quota",
 ];
 
-/// The types whose objects cannot be deleted while they are in use, and can always coexist with
-/// their replacement. Their dependents move to the new object before the old object is deleted.
+/// The resource types that are replaced by creating the new object first. Dependent resources then
+/// switch to the new object, and the old object is deleted last.
+///
+/// These objects cannot be deleted while in use, and can always coexist with their replacement.
 const CREATE_FIRST_TYPES: [&str; 4] = [
     "OS::Cinder::Volume",
     "OS::Neutron::AddressScope",

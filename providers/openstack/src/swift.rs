@@ -22,7 +22,8 @@ use crate::object::{Call, ResourceType};
 
 pub(crate) use signal_handle::resource_data;
 
-/// Containers are addressed directly under the account, so the collection's path is never sent.
+/// Describes Swift containers as a `Collection`. The path `containers` is a dummy that is never
+/// sent, because a container's URL is just the account URL plus the container's name.
 const CONTAINERS: Collection = Collection::plain(Service::ObjectStore, "containers", "", "");
 
 /// Swift's default limit on the length of a container name.
@@ -31,7 +32,8 @@ const NAME_MAX_BYTES: usize = 256;
 /// The header that holds a container's ownership tag.
 const TAG_HEADER: &str = "x-container-meta-anneal";
 
-/// Field of a container's JSON that holds the headers which are kept out of its attributes.
+/// Field of a container's JSON for the Swift response headers that are for internal use. These
+/// headers are not exposed as attributes of the resource.
 const PRIVATE_HEADERS: &str = "anneal:headers";
 
 /// Headers that describe a response instead of the container.
@@ -136,9 +138,9 @@ async fn read_container(call: &Call<'_>, name: &str) -> Result<Option<Value>, Fa
 
 /// Creates a container with the ownership tag and `headers`.
 ///
-/// Swift has no conditional create: `PUT` also succeeds for an existing container, and applies its
-/// headers to that container. If another client could use the same name, the headers are therefore
-/// sent only after the status 201 has proved that the container is new.
+/// Swift's `PUT` also succeeds for an existing container, and would overwrite its headers. If the
+/// name may be taken, the `PUT` is therefore sent without these headers. A second request sets
+/// them, once status 201 has shown that the container is new.
 async fn create_container(
     call: &Call<'_>,
     name: &str,
@@ -212,7 +214,8 @@ async fn find_container(call: &Call<'_>, name: String) -> Result<Option<String>,
     Ok(is_own.then_some(name))
 }
 
-/// Reads the containers that a lost cluster may have created under this resource's generated name.
+/// Returns the containers whose name looks like a name generated for this resource. An earlier
+/// cluster may have created them, so they are candidates for adoption.
 async fn generated_containers(call: &Call<'_>) -> Result<Vec<Value>, Failure> {
     let mut containers = Vec::new();
     for entry in list(call, "").await? {

@@ -19,7 +19,8 @@ use crate::cloud::config::{CloudEntry, Environment};
 use crate::cloud::login::Rejection;
 use crate::cloud::{error_chain, transport};
 
-/// Timeout of a request to Keystone, for which the caller's own request waits.
+/// Timeout of a request to Keystone. A user's request to Anneal is blocked until Keystone responds
+/// or this timeout expires.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 /// How long Keystone's responses are cached. A revoked token is accepted for at most this long.
 const CACHE_TTL: Duration = Duration::from_secs(60);

@@ -21,8 +21,9 @@ pub const DEPLOYMENTS: &str = "deployments";
 /// suspended. Other deployments lack the attribute.
 pub const RUNS_ON_SUSPEND: &str = "deploy_on_suspend";
 
-/// Returns the configuration of an agent that polls the cluster at `signal_url` with `token`. The
-/// agent queries `first_collectors` before the cluster.
+/// Returns an `os-collect-config` configuration that polls the cluster at `signal_url`,
+/// authenticating with `token`. `first_collectors` names other metadata sources, which the agent
+/// queries before the cluster.
 pub fn config(signal_url: &str, token: &str, first_collectors: &[&str]) -> Value {
     let collectors = [first_collectors, &["request", "local"]].concat();
     json!({

@@ -83,10 +83,12 @@ pub trait Progress: Send + Sync {
     /// Reports a warning for the operator. The call may still succeed.
     fn remark(&self, _remark: &str) {}
 
-    /// Returns `true` if the call may destroy the object with this [`CallContext::instance_id`] as
-    /// a side effect, for example a file inside a deleted directory. The object must be stateless,
-    /// and neither protected nor retained. It must also belong to the call's own stack, which
-    /// recreates the object if needed.
+    /// Returns `true` if this call may destroy another resource's object as a side effect, such as
+    /// a file inside a directory that is being deleted. The argument is the other resource's
+    /// [`CallContext::instance_id`].
+    ///
+    /// The object must be stateless, and neither protected nor retained. The object must also
+    /// belong to the same stack as this call, so that the stack can recreate it.
     fn is_disposable(&self, _instance_id: &str) -> bool {
         false
     }
@@ -117,9 +119,12 @@ pub struct CallContext {
     /// A token that increases with every assignment for this instance. Reads without an assignment,
     /// such as background refreshes, use 0.
     pub fencing_token: u64,
-    /// Whether earlier calls for this instance ran on this host. That is true for a host-bound
-    /// instance, and for a probe of an interrupted call that ran here. If a provider writes a local
-    /// record before acting, a missing record then proves that the operation never started.
+    /// Whether the earlier calls for this instance are known to have run on this host. Set if the
+    /// instance is pinned to this host, or if this call checks on an interrupted call that ran
+    /// here.
+    ///
+    /// Some providers write a local file before they act. If this flag is set, a missing file
+    /// proves that the action never started.
     pub host_bound: bool,
     /// The stack name, for messages and human-readable object names.
     pub stack: Arc<str>,

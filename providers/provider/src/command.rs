@@ -152,8 +152,8 @@ impl Provider for CommandProvider {
         let lost_create = request
             .aim
             .is_some_and(|aim| aim.action == ActionKind::Create);
-        // Do not treat the create's outcome as unknown if the instance has private data. That data
-        // is stored only once the object is known to exist.
+        // Private data is stored only once the object is known to exist. If such data is present,
+        // the create's outcome is therefore not in doubt.
         let lost_create = lost_create && prior.private.is_empty();
         let Some(spec) = spec else {
             if !lost_create {
@@ -173,9 +173,9 @@ impl Provider for CommandProvider {
                 because: Some(because),
             });
         }
-        // Decide whether an interrupted action counts as complete. `read` shows only that the
-        // object exists, not that `create` finished. If the resource has an `update` command,
-        // report the create as incomplete so that `update` runs.
+        // Decide whether an interrupted action has completed. `read` proves only that the object
+        // exists, so updates and deletes count as incomplete. A create may also have stopped
+        // halfway, and counts as incomplete if an `update` command is available to finish the job.
         let as_aimed = match request.aim.map(|aim| aim.action) {
             None => true,
             Some(ActionKind::Create) => spec.update.is_none(),
@@ -226,13 +226,14 @@ impl Provider for CommandProvider {
         Ok(is_ours(ctx, &spec)?.then_some(id))
     }
 
-    /// Probes by running `read` once. `ANNEAL_PHYSICAL_ID` is empty if the id is unknown.
+    /// Learns the outcome of an interrupted call by running the resource's `read` command once. If
+    /// the object's id is unknown, the command gets an empty `ANNEAL_PHYSICAL_ID`.
     async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         self.read(ctx, request).await
     }
 
-    /// Treats any object that `read` finds as left behind by another cluster, because commands do
-    /// not tag their objects.
+    /// Finds an object to adopt by running the `read` command. Objects created by commands have no
+    /// ownership tag, so any object that exists is assumed to come from another cluster.
     async fn left_by_another_cluster(
         &self,
         ctx: &CallContext,
@@ -321,9 +322,11 @@ impl Provider for CommandProvider {
     }
 }
 
-/// Called when this host has no record of an interrupted create. The record is written before the
-/// command runs, so a host-bound create cannot have started. Fails for a call that is not
-/// host-bound, because its create may have run on another host.
+/// Succeeds if an interrupted `create` command certainly never started. Called when this host lacks
+/// the record that is written before the command runs.
+///
+/// The missing record is proof only if the interrupted call ran on this host (`ctx.host_bound`).
+/// Otherwise the command may have run elsewhere, and this function fails.
 fn ensure_never_started(ctx: &CallContext) -> Result<(), Failure> {
     if ctx.host_bound {
         Ok(())

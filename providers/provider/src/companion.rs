@@ -5,7 +5,8 @@
 
 use std::path::PathBuf;
 
-/// The executable that provides the command guard and the process supervisor.
+/// The executable that providers run to start helper processes: a guard for each command, and a
+/// supervisor for each long-running process.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Companion {
     /// Path of a program that calls [`crate::companion_main`] at the start of `main`.

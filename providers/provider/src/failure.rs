@@ -28,7 +28,8 @@ pub enum FailureEffect {
     /// The action has ended and can have no later effect, but may have left a partially created
     /// object. Holds the state needed to delete that object.
     LeftBehind(Box<ObjectState>),
-    /// The call may have taken effect, or may still take effect. The instance must be probed.
+    /// The call may have taken effect, or may still take effect. The engine must read the object's
+    /// actual state to find out.
     Unknown,
     /// A read or probe cannot determine the object's state, and retrying will not help. An operator
     /// must resolve the resource.

@@ -30,8 +30,8 @@ pub(crate) use watch::guard_main;
 pub(crate) const GUARD_SUBCOMMAND: &str = "guard";
 /// The hidden subcommand that checks the lease and then executes the command.
 pub(crate) const START_SUBCOMMAND: &str = "guard-start";
-/// Number of trailing output bytes retained per stream. A longer last line is not parsed as
-/// attributes.
+/// Number of bytes kept from the end of a command's stdout, and likewise of its stderr. A command
+/// reports attributes as JSON on its last output line, which is ignored if it exceeds this size.
 pub(crate) const OUTPUT_MAX_BYTES: usize = 1024 * 1024;
 /// Number of trailing stderr bytes included in the failure message.
 pub(crate) const ERROR_TAIL_BYTES: usize = 2 * 1024;
@@ -41,7 +41,8 @@ pub(crate) const LOG_MAX_BYTES: u64 = 1024 * 1024;
 /// The command that the guard should run, with its deadlines and log settings.
 #[derive(Debug, Serialize, Deserialize)]
 struct GuardRequest {
-    /// The lock file to hold while the command runs. `None` for background reads and health checks.
+    /// A file to lock while the command runs, so that commands for the same resource instance
+    /// cannot overlap. `None` for background reads and health checks.
     lock: Option<PathBuf>,
     lease_end: BootTime,
     not_after: BootTime,
@@ -67,7 +68,8 @@ pub(crate) struct BackgroundProcess {
     pub(crate) name: String,
 }
 
-/// Notifies the guard that the engine's lease was extended.
+/// A message from the engine to the guard, with the new expiry time of the engine's lease. The
+/// guard kills its command if that time passes.
 #[derive(Debug, Serialize, Deserialize)]
 struct LeaseRenewal {
     lease_end: BootTime,

@@ -21,9 +21,10 @@ pub struct HandoverRequest<'a> {
 #[derive(Clone, Copy, Debug)]
 #[non_exhaustive]
 pub enum HandoverStep<'a> {
-    /// The replacement is about to be created, so release the attachments it needs. An error fails
-    /// the create. A rollback also sends this step, with the two objects swapped, and ignores
-    /// errors.
+    /// The new object is about to be created. The old object must release anything that the new
+    /// object needs, such as ports. An error fails the create.
+    ///
+    /// A rollback also sends this step, with the roles of the objects swapped, and ignores errors.
     Release {
         /// The properties of the successor.
         successor: &'a Values,
@@ -31,7 +32,8 @@ pub enum HandoverStep<'a> {
     /// The replacement object was not created, or has been deleted. Give the old object back the
     /// attachments that [`Release`](Self::Release) removed. An error in this step is only logged.
     Restore,
-    /// The object is about to be deleted, but the template still declares its resource. Keep any
-    /// data that must survive the replacement. An error fails the delete.
+    /// The object is about to be deleted and then recreated, because the template still declares
+    /// its resource. The provider must protect any data that the new object should inherit. An
+    /// error fails the delete.
     Preserve,
 }

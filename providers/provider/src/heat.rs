@@ -63,15 +63,17 @@ pub(crate) fn providers() -> Vec<Arc<dyn Provider>> {
     ]
 }
 
-/// Returns the instance's existing physical id, or its generated physical name if the instance is
-/// new.
+/// Returns the physical id from `prior`. A new resource has no id yet, and gets a generated name as
+/// its id.
 fn id_of(ctx: &CallContext, prior: Option<Prior<'_>>) -> String {
     let known = prior.and_then(|prior| prior.physical_id);
     known.map_or_else(|| physical_name(ctx), str::to_owned)
 }
 
-/// Returns the physical id for an imported resource, normally the id in `request`. An id that
-/// equals the resource name means that the resource had no physical id, so a new id is generated.
+/// Returns the physical id for an imported resource, normally the id in `request`.
+///
+/// A resource that had no physical id is imported with its name as the id. A new id is generated in
+/// that case.
 fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
     match *request.physical_id == *ctx.resource {
         true => physical_name(ctx),

@@ -1,4 +1,5 @@
-//! Dispatches the hidden modes in which the companion program runs a guard or a supervisor.
+//! Entry point for the hidden subcommands that run helper processes: a guard, which watches a
+//! single command, or a supervisor, which manages a long-running process.
 
 use std::ffi::OsString;
 use std::process::ExitCode;

@@ -40,8 +40,8 @@ impl HostLock {
                 Err(Errno::WOULDBLOCK) => return Ok(None),
                 Err(error) => return Err(error.into()),
             }
-            // The previous holder unlinks the file on release. If that happened after the open, the
-            // locked file is stale, so retry.
+            // Releasing the lock deletes the lock file. If that happened between the `open` and
+            // `flock` calls above, this process has locked a deleted file and must try again.
             if is_file_at(&file, path)? {
                 return Ok(Some(Self {
                     path: path.to_owned(),

@@ -103,9 +103,9 @@ impl HostRecord {
             if displaced == expected {
                 return Ok(());
             }
-            // The swap displaced unexpected content, so another writer has replaced the record in
-            // the meantime. That newer record is now in the temporary file. Swap the two files
-            // again to put it back.
+            // The record did not have the expected content, so another writer has just replaced it.
+            // The swap above moved that newer version into the temporary file. Loop and swap again
+            // to put the newer version back.
             expected = std::mem::replace(&mut installed, displaced);
         }
     }

@@ -12,8 +12,8 @@ use serde_json::Value;
 
 use crate::provider::Provider;
 
-/// The capability with which an engine advertises that it can run all plugin types (see
-/// [`is_hosted`]).
+/// An engine lists this name among its supported resource types to say that it can run any type
+/// from a provider plugin (see [`is_hosted`]).
 pub const HOSTS: &str = "hosted";
 
 /// Returns `true` if the type comes from a provider plugin. All other type names contain `::`.
@@ -141,8 +141,9 @@ pub trait Hosts: Send + Sync {
     /// Returns an error if the local plugins cannot be searched.
     async fn file(&self, chosen: &Value) -> Result<Option<PathBuf>, String>;
 
-    /// Deletes this host's records of finished calls, unless `is_needed` returns `true` for the
-    /// call's [`idempotency_key`](crate::CallContext::idempotency_key). Blocks on disk I/O.
+    /// Deletes the records that this host keeps of finished plugin calls. A record is kept if
+    /// `is_needed` returns `true` for its call's
+    /// [`idempotency_key`](crate::CallContext::idempotency_key). Blocks on disk I/O.
     ///
     /// # Errors
     ///

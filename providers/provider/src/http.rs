@@ -102,8 +102,8 @@ impl HttpSpec {
         )
     }
 
-    /// Returns `physical_id` if known. Otherwise returns the object's URL, which serves as the id
-    /// unless the server assigns ids. If the server does, returns an empty string.
+    /// Returns the object's id, normally `physical_id`. If that id is unknown, an object at a fixed
+    /// URL uses the URL as its id. An object that needs a server-assigned id gets an empty string.
     fn id_or_url(&self, physical_id: Option<&str>) -> String {
         let place = || {
             if self.needs_id() {
@@ -167,9 +167,10 @@ fn drifted_fields(
         .unwrap_or_default()
 }
 
-/// Chooses the `HttpSpec` with which to read the object. Uses the first available source: the
-/// properties of the interrupted call being probed, the last applied spec, or the subset of the
-/// interrupted call's properties that is still known.
+/// Returns the settings with which to read the object.
+///
+/// After an interrupted call, that call's properties are preferred. The next choice is the last
+/// applied spec. The last resort is whichever properties of the interrupted call are still known.
 fn spec_for_read(request: &ReadRequest<'_>) -> Result<HttpSpec, Failure> {
     let intended = request.aim.and_then(|aim| aim.properties);
     let intended = intended.map(HttpSpec::parse).transpose()?;
@@ -302,9 +303,9 @@ impl Provider for HttpProvider {
         let spec = spec_for_read(&request)?;
         let id = spec.id_or_url(prior.physical_id);
         let Some(action) = &spec.read else {
-            // The resource has no `read` request, so assume that the object exists. Report an
-            // interrupted update or delete as incomplete. The action is then resent with the known
-            // id, and its response reveals the actual state.
+            // Without a `read` request, the object cannot be checked, so assume that it exists. If
+            // an update or delete was interrupted (`aim` is set), report that action as incomplete.
+            // The engine then repeats the action, and the response reveals the actual state.
             let as_aimed = request.aim.is_none();
             let object = spec.to_object(id, None, prior.attributes);
             let found = crate::request::Found {
@@ -368,8 +369,8 @@ impl Provider for HttpProvider {
             return self.read(ctx, request).await;
         }
         let spec = spec_for_read(&request)?;
-        // Passing the interrupted action to `find` allows a create to be resent. Do so only if the
-        // action's properties are known, because they supply the request body.
+        // If `lost` is set, `find` may resend the interrupted create. That needs the original
+        // request body, so set `lost` only if the interrupted call's properties are known.
         let known = request.aim.filter(|aim| aim.properties.is_some());
         let lost = known.map(|aim| aim.action);
         match self.find(ctx, &spec, lost).await? {

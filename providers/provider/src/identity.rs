@@ -3,11 +3,11 @@
 
 use crate::request::{Prior, Values};
 
-/// The scope in which the physical ids of a resource are unique. Equal ids in different scopes are
-/// unrelated.
+/// Tells the cluster when two resources with equal physical ids refer to the same object. Their
+/// scopes must match too.
 ///
-/// The cluster stores only digests of `location` and `account`, so both may contain secrets. A
-/// provider must derive them in the same way in every release.
+/// The `location` and `account` fields may contain secrets, because the cluster stores only their
+/// digests. A provider must compute both fields in the same way in every release.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[non_exhaustive]
 pub enum IdScope {
@@ -20,14 +20,17 @@ pub enum IdScope {
     /// create returns an id that another instance in that location already has, the two instances
     /// conflict.
     Exclusive {
-        /// The location that issues the ids, such as a REST collection.
+        /// Identifies the place within which the ids are unique, such as the URL of a REST
+        /// collection.
         location: String,
-        /// The account within the location; empty matches every account.
+        /// The account that owns the object, if each account at the location has its own ids. An
+        /// empty string matches every account.
         account: String,
     },
-    /// Ids are arbitrary text, and several instances may have the same id without a conflict. If
-    /// their `location` and `account` match too, their delete calls would be identical. The call is
-    /// then sent only when the last of those instances is deleted.
+    /// Several instances may have the same id without a conflict, because ids are arbitrary text.
+    ///
+    /// Instances with the same id, `location` and `account` would all delete the same object. The
+    /// provider's delete is therefore called only when the last of them is removed.
     Shared {
         /// The inputs that, together with the id, determine which object a delete call removes. An
         /// example is the text of a `delete` command.

@@ -51,10 +51,12 @@ impl IgnoredPaths {
         paths.any(|path| path.first().is_none_or(|first| first == name))
     }
 
-    /// Makes `target` equal to `source` at the ignored paths. A map key that `source` lacks is
-    /// removed. List items are never added or removed, and [`SUSPENDED`] is never copied, because
-    /// the stack controls that property. Of [`TERRAFORM_PROPERTY`], only the recorded types of wholly
-    /// ignored properties are copied.
+    /// Copies the values at the ignored paths from `source` to `target`. A map key that `source`
+    /// lacks is removed from `target`, but list items are never added or removed.
+    ///
+    /// Two internal properties are special. [`SUSPENDED`] is never copied, because the stack
+    /// controls it. [`TERRAFORM_PROPERTY`] records the types of other properties, and a type is
+    /// copied only if its whole property is ignored.
     pub fn copy(&self, source: &Values, target: &mut Values) {
         let is_reserved = |name: &str| name == SUSPENDED || name == TERRAFORM_PROPERTY;
         for path in &self.0 {

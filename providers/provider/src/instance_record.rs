@@ -68,8 +68,10 @@ impl InstanceRecords {
         Ok(read.and_then(|bytes| from_private(&bytes)))
     }
 
-    /// Encrypts the instance's record if it was written before a key was configured. Other records
-    /// are left alone, because other clusters on this host may use different keys or no key.
+    /// Encrypts the calling instance's record if the record is still in plaintext.
+    ///
+    /// Records of other instances are not touched. They may belong to another cluster on this host,
+    /// which has a different key or no key.
     pub(crate) fn seal_plaintext(self, ctx: &CallContext) {
         // Ignore errors. The next provider call tries to encrypt the record again.
         let _ = self.record(ctx, &ctx.instance_id).seal(&ctx.seals);

@@ -46,8 +46,10 @@ pub struct Logs {
     pub changed: SystemTime,
 }
 
-/// A position in an instance's logs: the file name, the offset including discarded bytes, and a
-/// digest of the last status line returned.
+/// Marks how far a client has read an instance's logs.
+///
+/// `offset` is a position in the log `file`, and also counts bytes that truncation has since
+/// removed. `status_digest` identifies the last process status line that the client received.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(crate) struct LogCursor {
     pub(crate) file: String,
@@ -222,8 +224,8 @@ impl LogFile {
     }
 }
 
-/// Drops the partial first line if more lines follow, because redaction would not recognize a
-/// truncated secret.
+/// Drops the first line of `end`, the tail of a log, unless no other line follows. That line may
+/// start in the middle of a secret, which redaction would then fail to recognize.
 fn skip_partial_line(end: &[u8]) -> &[u8] {
     let cut = end.iter().position(|byte| *byte == b'\n');
     match cut.map(|newline| &end[newline + 1..]) {

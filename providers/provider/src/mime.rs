@@ -39,9 +39,9 @@ pub fn message(parts: &[Part]) -> String {
     if encoded.len() <= MAX_BYTES {
         return encoded;
     }
-    // With base64-encoded parts, the message exceeds Nova's size limit, so leave parts unencoded
-    // where possible. This fallback cannot change the user data of an existing server, because Nova
-    // would have rejected the oversized message.
+    // The base64-encoded message exceeds Nova's size limit, so leave parts unencoded where
+    // possible. This different output causes no updates of existing servers: Nova would have
+    // rejected the oversized message, so no server uses it.
     render(parts, true)
 }
 

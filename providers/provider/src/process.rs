@@ -220,8 +220,8 @@ fn matches_spec(record: &ProcessRecord, spec: &ProcessSpec) -> Result<bool, Fail
     Ok(config.is_some_and(|config| config.has_same_command(&spec.order)))
 }
 
-/// Returns `true` if a supervisor is running. A supervisor that has written its final state is
-/// first given a moment to exit.
+/// Returns `true` if a supervisor is running. If the supervisor has recorded that it is finished,
+/// first waits up to `SUPERVISOR_EXIT_TIMEOUT` for it to exit.
 async fn has_active_supervisor(record: &ProcessRecord) -> Result<bool, Failure> {
     let started_waiting = Instant::now();
     while has_supervisor(record)? {
@@ -253,7 +253,8 @@ fn verify_responder(
     let ran = started.and_then(|started| started.elapsed().ok());
     let timeout_elapsed = ran.is_some_and(|ran| ran >= health.timeout);
     history.accept_success(from, timeout_elapsed)?;
-    // Ignore a write error. The next health check then verifies again which process is responding.
+    // Remember that the health check response was accepted for this process. Ignore a write error,
+    // which only makes the next health check repeat the verification.
     let _ = record.write_health_history(&history);
     Ok(())
 }

@@ -82,9 +82,12 @@ pub trait Provider: Send + Sync {
         true
     }
 
-    /// Selects how a probe receives properties that reference values which are no longer known. If
-    /// `true`, [`PartialProperties`](crate::PartialProperties) includes these properties, with null
-    /// in place of each unknown value. If `false`, they are omitted.
+    /// Whether the provider wants incomplete properties when it checks the outcome of an
+    /// interrupted call.
+    ///
+    /// By then, a property may refer to a value that is no longer known. If this method returns
+    /// `true`, [`PartialProperties`](crate::PartialProperties) includes the property, with null for
+    /// the unknown value. Otherwise the property is omitted.
     fn probes_with_partial_values(&self) -> bool {
         false
     }
@@ -151,8 +154,8 @@ pub trait Provider: Send + Sync {
         request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure>;
 
-    /// Probes an instance after a call with an unknown outcome. By default, looks up the physical
-    /// id if needed and then reads the object.
+    /// Finds out the actual state of an object after a call whose outcome is unknown. The default
+    /// implementation calls `read`, preceded by `look_up` if the physical id is unknown.
     async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         if request.prior.physical_id.is_some() {
             return self.read(ctx, request).await;
@@ -188,10 +191,11 @@ pub trait Provider: Send + Sync {
         Ok(None)
     }
 
-    /// Returns a preview warning if a create could duplicate an object that a lost cluster left
-    /// behind. The risk exists if [`left_by_another_cluster`](Self::left_by_another_cluster) cannot
-    /// reliably find an object with these properties. Otherwise, returns `None`.
+    /// Returns a warning for the plan if adoption might overlook an existing object, and create a
+    /// duplicate.
     ///
+    /// The object in question was created by a cluster whose state is lost. Return `None` if
+    /// [`left_by_another_cluster`](Self::left_by_another_cluster) reliably finds such an object.
     /// Property values that are not known yet are null.
     fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
         Some(format!(
@@ -224,9 +228,9 @@ pub trait Provider: Send + Sync {
         None
     }
 
-    /// Returns a key that distinguishes objects with the same type and physical id. The key is
-    /// computed from the object's [exported data](Self::handed_on). Returns an empty string if the
-    /// id alone is unique.
+    /// Returns an extra key that tells objects apart when their type and physical id are equal. The
+    /// argument is the object's [exported data](Self::handed_on). The default, an empty string,
+    /// suits providers whose ids are unique.
     fn identity(&self, _known: &[u8]) -> String {
         String::new()
     }

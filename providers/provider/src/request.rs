@@ -55,8 +55,10 @@ pub struct Prior<'a> {
 pub struct Signal {
     /// The signal id. A later signal with the same id replaces the earlier signal.
     pub id: String,
-    /// The signal's sequence number. It is greater than that of every earlier signal, and greater
-    /// than the fencing token of every earlier assignment.
+    /// The signal's sequence number, which increases with each signal.
+    ///
+    /// The number can also be compared with fencing tokens: a signal that arrives after a call was
+    /// assigned has a higher number than that call's token.
     pub number: u64,
     /// The payload of the signal.
     pub said: Value,
@@ -221,10 +223,12 @@ impl ObjectState {
 pub enum Applied {
     /// The object was created or updated, is healthy, and matches the desired properties.
     Done(ObjectState),
-    /// The object was created or updated, but the action completes only after a signal. The engine
-    /// sends an update when a signal arrives or the timeout elapses, and no engine capacity is used
-    /// in the meantime. Only valid for types without an external object. A delete can wait too,
-    /// and is resumed with [`Provider::continue_delete`](crate::Provider::continue_delete).
+    /// The action has started, but completes only when an external signal arrives. Waiting uses no
+    /// engine capacity. Only valid for types without an external object.
+    ///
+    /// The engine calls the provider again when a signal arrives or the timeout elapses. A create
+    /// or update resumes as an update. A delete resumes with
+    /// [`Provider::continue_delete`](crate::Provider::continue_delete).
     Waits {
         /// The object's id, attributes and private data while the action waits for the signal.
         made: ObjectState,
@@ -261,20 +265,22 @@ pub enum ActionKind {
     Delete,
 }
 
-/// The intended outcome of a call whose result was lost.
+/// Describes the goal of an earlier provider call whose outcome is unknown, for example because its
+/// engine died. A read compares the object with this goal.
 #[derive(Clone, Copy, Debug)]
 pub struct Aim<'a> {
-    /// The action of the lost call.
+    /// Whether the interrupted call was a create, an update or a delete.
     pub action: ActionKind,
     /// The properties that the call was applying. `None` if they can no longer be evaluated.
     pub properties: Option<&'a Values>,
-    /// A fallback for when the lost call's full `properties` can no longer be evaluated: the subset
-    /// that does not depend on other resources.
+    /// The properties of the interrupted call that do not depend on other resources. Use this
+    /// subset if `properties` is `None`.
     pub certain: Option<PartialProperties<'a>>,
 }
 
 impl<'a> Aim<'a> {
-    /// Describes a lost call by its action and properties. Leaves `certain` unset.
+    /// Describes an interrupted call that was performing `action` with `properties`. The fallback
+    /// subset of the properties, `certain`, is set to `None`.
     pub fn new(action: ActionKind, properties: Option<&'a Values>) -> Self {
         Self {
             action,
@@ -284,12 +290,16 @@ impl<'a> Aim<'a> {
     }
 }
 
-/// The properties of a lost call that do not depend on other resources, and so are still known. A
-/// provider may use this subset to search for the object, but never to create the object.
+/// The properties of an interrupted call that can still be evaluated, because they do not depend on
+/// other resources.
+///
+/// A provider may use these properties to search for the object. They are incomplete, so the
+/// provider must never create an object from them.
 #[derive(Clone, Copy, Debug)]
 pub struct PartialProperties<'a> {
-    /// The top-level properties that contain no references. To receive the other properties too,
-    /// see [`Provider::probes_with_partial_values`](crate::Provider::probes_with_partial_values).
+    /// The top-level properties whose values do not refer to other resources. Other properties are
+    /// omitted, unless the provider opts in with
+    /// [`Provider::probes_with_partial_values`](crate::Provider::probes_with_partial_values).
     pub properties: &'a Values,
     /// The names of the properties that are omitted from `properties`, or incomplete.
     pub left_out: &'a [String],
@@ -302,7 +312,8 @@ pub struct ReadRequest<'a> {
     pub type_name: &'a str,
     /// The last known state of the instance.
     pub prior: Prior<'a>,
-    /// The intended outcome of the lost call being probed. `None` for a background refresh.
+    /// Set if this read must find out whether an interrupted call took effect. Describes the goal
+    /// of that call. `None` for a background refresh.
     pub aim: Option<Aim<'a>>,
 }
 
@@ -323,9 +334,11 @@ pub enum Observed {
 pub struct Found {
     /// The current state of the object, with the observed attributes.
     pub made: ObjectState,
-    /// Whether the object is in the expected state. For a probe, that is the state that the lost
-    /// call was meant to produce (the request's `aim`). Without an `aim`, the object is compared
-    /// with the last applied properties.
+    /// Whether the object is in the expected state.
+    ///
+    /// If the request has an `aim`, an earlier call was interrupted, and `true` means that the call
+    /// took full effect. Otherwise, `true` means that the object matches the last applied
+    /// properties.
     pub as_aimed: bool,
     /// The properties whose actual values differ from the expected values. Empty if the object
     /// matches, that is, if `as_aimed` is `true`.

@@ -1,9 +1,10 @@
-//! Implements `ignore_changes` by recording an object's current values at the ignored paths as the
-//! expected values.
+//! Implements `ignore_changes` by treating an object's current values as the expected values.
 //!
-//! An update sends only the properties that have changed or drifted. To ignore a whole property, it
-//! is therefore enough to update the value that drift detection compares against. The declared
-//! value is left unchanged, because the service may report the value in another form, such as an ID
+//! An update sends only the properties that have changed or drifted. To ignore a whole property,
+//! this module copies its current value into the baseline for drift detection, so that no drift
+//! shows up.
+//!
+//! The declared value is not overwritten, because the service may use another form, such as an ID
 //! instead of a name.
 
 use anneal_provider::{AcceptRequest, Failure, PropertyPath, Values};
@@ -14,9 +15,11 @@ use crate::object::ObjectRecord;
 use crate::object::status::read_live;
 
 impl Flow<'_> {
-    /// Reads the object, and copies its current values at the ignored paths into the last applied
-    /// properties and into the `ObjectRecord`. Returns both, or `None` if the object is missing or
-    /// was never fully created. `complete` normalizes properties in the same way as for an update.
+    /// Implements `ignore_changes` for an object. Returns copies of its last applied properties and
+    /// its `ObjectRecord`, updated with the object's actual values at the ignored paths.
+    ///
+    /// Returns `None` if the object is missing or was never fully created. `complete` normalizes
+    /// properties in the same way as for an update.
     pub(crate) async fn accept(
         &self,
         request: AcceptRequest<'_>,
@@ -48,9 +51,11 @@ impl Flow<'_> {
         paths.copy(&current, &mut properties);
         let completed = complete(&properties);
         for name in self.call.schema.properties.iter().map(|it| &it.name) {
-            // Record each value that was copied from the object as applied, so that the next update
-            // sees no change. For an imported object, do so for every ignored property, because the
-            // import marks any property that differs from the template as changed.
+            // `made_of` holds the digests of the applied properties. Update the digest of each
+            // value copied from the object, so that the next update sees no change.
+            //
+            // An import marks all properties that differ from the template as changed. For an
+            // imported object, therefore, update the digest of every ignored property.
             if properties.get(name) != applied.get(name) || (record.imported && is_ignored(name)) {
                 record.made_of.record(name, &completed);
             }

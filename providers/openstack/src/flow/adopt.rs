@@ -106,9 +106,9 @@ impl Flow<'_> {
         let declared = properties.get("name").and_then(Value::as_str);
         let is_named = match declared.filter(|declared| !declared.is_empty()) {
             Some(declared) if name == declared => true,
-            // Also accept the generated name for types with `TagLocation::Name`. Their objects are
-            // created under that name and then renamed to the declared name, and the previous
-            // cluster may have been lost before the rename.
+            // With `TagLocation::Name`, an object is created under a generated name and then
+            // renamed to its declared name. The previous cluster may have stopped between these
+            // steps, so accept the generated name too.
             Some(_) => tag == TagLocation::Name && is_physical_name_of(ctx, name),
             None => is_physical_name_of(ctx, name),
         };

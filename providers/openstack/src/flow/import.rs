@@ -88,8 +88,8 @@ impl Flow<'_> {
     /// Reads an object that Anneal does not manage, for an import preview or a resource with an
     /// `external_id`.
     ///
-    /// The returned state is built so that a plan predicts the import: the plan shows a replacement
-    /// exactly when [`Self::import_object`] would report a conflict.
+    /// Planning against the returned state predicts the result of an import. The plan shows a
+    /// replacement if and only if [`Self::import_object`] would report a conflict.
     pub(super) async fn inspect(
         &self,
         given: &str,
@@ -115,9 +115,9 @@ impl Flow<'_> {
                 found,
             });
         }
-        // Treat the `DISRUPTIVE` properties as if they already had their declared values. Otherwise
-        // a server's update policy could turn a difference in such a property into a planned
-        // replacement.
+        // An import leaves the `DISRUPTIVE` properties unchanged even if they differ from the
+        // template. Pretend that they match. Otherwise a server's update policy could make the plan
+        // show a replacement.
         for (name, value) in properties {
             if self.is_disruptive(name) {
                 actual.insert(name.clone(), value.clone());
@@ -145,8 +145,8 @@ impl Flow<'_> {
         }
     }
 
-    /// Compares every property of the type with the object, because even an undeclared property can
-    /// cause a mismatch.
+    /// Returns the properties in which the existing `object` differs from the template. Checks
+    /// every property of the resource type, because omitting a property can also be a mismatch.
     pub(super) async fn mismatches(
         &self,
         object: &Value,
@@ -220,12 +220,11 @@ impl Flow<'_> {
     }
 }
 
-/// Returns the physical ID for importing a link between objects, such as a router interface. The
-/// link is looked up by `properties`. The import ID `given` serves only as a check: each of its
-/// UUIDs must occur in the link's ID.
+/// Finds the physical ID of a link that is being imported, such as a router interface.
 ///
-/// The format of `given` varies, because Heat exports `ROUTER:subnet_id=SUBNET`, the ID of a linked
-/// object, or an internal database key.
+/// The import ID `given` has no fixed format. Heat may export `ROUTER:subnet_id=SUBNET`, the ID of
+/// a linked object, or an internal database key. The link is therefore looked up by `properties`,
+/// and accepted only if its ID contains every UUID in `given`.
 pub(crate) async fn link_id<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,

@@ -161,8 +161,9 @@ impl ResourceType for RouterInterface {
         id: &str,
         _record: Option<&ObjectRecord>,
     ) -> Result<(), Failure> {
-        // Stop if our interface is gone. Removing by subnet could otherwise remove an interface
-        // that was added later outside this resource.
+        // Do nothing if this resource's router interface is already gone. The request below may
+        // select the interface by subnet, and could remove another interface that was added to that
+        // subnet later.
         if self.read(call, id).await?.is_none() {
             return Ok(());
         }
@@ -400,9 +401,9 @@ impl ResourceType for FloatingIpAssociation {
         properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        // Skip the update if the port is unchanged and the template specifies no fixed IP, so the
-        // association keeps its current address. Neutron cannot choose an address itself if the
-        // port has several.
+        // If the port is unchanged and the template names no fixed IP, send no request, and keep
+        // the current address. A request without a fixed IP could fail, because Neutron cannot
+        // choose among a port's several addresses.
         let keeps_address = !properties.contains_key("fixed_ip_address")
             && object["port_id"] == self.port(call, properties).await?;
         if !keeps_address {

@@ -157,9 +157,9 @@ impl ResourceType for Port {
                 let recorded = predecessor
                     .attributes
                     .and_then(|it| it.get("fixed_ips")?.as_array());
-                // Restore the recorded addresses only if they include all current addresses. The
-                // release step only removes addresses, so a new address means that the port was
-                // changed by other means.
+                // The replacement failed, so give the old port its original addresses back. The
+                // `Release` step only removed addresses. If the port has gained an address, it was
+                // changed by other means, so leave it alone.
                 match recorded.filter(|recorded| current.iter().all(|it| recorded.contains(it))) {
                     Some(recorded) => recorded.clone(),
                     None => return Ok(()),

@@ -239,7 +239,8 @@ fn is_own(call: &Call<'_>, rule: &Value) -> bool {
     TagLocation::Description.is_on(call.ctx, rule)
 }
 
-/// Returns whether `rule` could be a default rule: an egress rule without a description.
+/// Returns whether `rule` looks like a rule that Neutron adds to every new security group: an
+/// egress rule without a description.
 fn may_be_default(rule: &Value) -> bool {
     let description = rule["description"].as_str().unwrap_or_default();
     rule["direction"] == "egress" && description.is_empty()

@@ -26,7 +26,8 @@ pub(super) async fn annotate(call: &Call<'_>, network: &mut Value) -> Result<(),
     let path = format!("segments?network_id={}", id(network)?);
     let request = ServiceRequest::get(Service::Network, path);
     let response = call.cloud.execute(call.ctx, request).await?;
-    // The segments API is an optional extension with a policy of its own.
+    // Skip the segments if this cloud lacks the optional segments API (404), or if its policy
+    // denies this user access (403).
     if matches!(response.status.as_u16(), 403 | 404) {
         return Ok(());
     }

@@ -242,8 +242,9 @@ pub(crate) fn one_of(
     unknown: &[PropertyPath],
     names: [&str; 2],
 ) -> Vec<Diagnostic> {
-    // A property also counts as set if its value is not known yet. `unknown` lists such properties
-    // as the template spells them, so check the deprecated alias `NAME_id` too.
+    // A property whose value is not known yet still counts as set. `unknown` has the names exactly
+    // as written in the template, so also look for the deprecated alias, such as `network_id` for
+    // `network`.
     let is_unknown = |name: &str| {
         let alias = format!("{name}_id");
         let mut tops = unknown.iter().filter_map(PropertyPath::top);

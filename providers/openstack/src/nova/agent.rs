@@ -11,7 +11,8 @@ use serde_json::{Value, json};
 
 use crate::cloud::exchange::url_encode;
 
-/// Name of the metadata key and of the attribute that hold the token's digest.
+/// The server metadata key, and the attribute, under which Anneal stores a digest of the token that
+/// the server's deployment agent authenticates with.
 pub(super) const DIGEST: &str = agent::TOKEN_DIGEST;
 
 /// Paths inside a server from which `os-collect-config` may read its initial configuration,
@@ -21,7 +22,8 @@ const CONFIG_FILES: [&str; 2] = [
     "/var/lib/cloud/data/cfn-init-data",
 ];
 
-/// The digest of an agent's token, and the part of the user data that configures the agent.
+/// The settings for a new server's deployment agent (`os-collect-config`). `part` goes into the
+/// server's user data and includes the agent's token. `digest` is a digest of that token.
 pub(super) struct AgentConfig {
     pub(super) digest: String,
     pub(super) part: AgentPart,
@@ -99,7 +101,8 @@ impl AgentPart {
     }
 }
 
-/// Removes the token digest from a server's metadata.
+/// Returns a server's metadata without the entry in which Anneal stores the digest of the
+/// deployment agent's token.
 pub(super) fn strip_digest(mut metadata: Value) -> Value {
     if let Some(metadata) = metadata.as_object_mut() {
         metadata.remove(DIGEST);

@@ -99,8 +99,11 @@ async fn refuse_attached_volumes(
     Ok(())
 }
 
-/// Reattaches the ports and addresses that [`release`] may have removed. Never detaches an
-/// interface, because the names in the old properties may now refer to other objects.
+/// After a failed replacement, gives the old server back the ports and addresses that [`release`]
+/// may have taken away.
+///
+/// Interfaces are only attached, never detached. A name in the old properties may now refer to
+/// another object, so a valid interface could look undeclared.
 async fn restore(call: &Call<'_>, old: &Predecessor<'_>) -> Result<(), Failure> {
     let selectors = selectors(call, old.properties).await?;
     let matched = async || {

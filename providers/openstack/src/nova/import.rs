@@ -16,14 +16,15 @@ use crate::object::descriptor::{id, resolve_ids, string_set};
 use crate::object::tag::{TagLocation, format_tag};
 use crate::object::{Call, ObjectRecord};
 
-/// Key in [`ObjectRecord::own`] for the implicit ports of an imported server: the ports that belong
-/// to the server instead of to a port resource. The value maps each port ID to its
-/// `port_extra_properties`. The first change to `networks` adds ownership tags to these ports and
-/// removes the key.
+/// Key in [`ObjectRecord::own`] for the ports that were imported as part of a server, and have no
+/// port resource of their own. The value maps each port ID to its `port_extra_properties`.
+///
+/// These ports have no ownership tag at first. The first change to `networks` tags them and removes
+/// this key.
 pub(super) const PORTS_KEY: &str = "imported_ports";
 
-/// Temporary field in a server's JSON that holds the ports imported with the server, until they are
-/// persisted under [`PORTS_KEY`].
+/// During an import, Anneal adds this field to the server's JSON to list the ports that are
+/// imported with the server. The list is later persisted under [`PORTS_KEY`].
 pub(super) const PORTS_NOTE: &str = "anneal:imported_ports";
 
 /// Compares one property of a server.
@@ -86,9 +87,11 @@ pub(super) async fn compare(
     })
 }
 
-/// Transfers the implicit ports of an imported server to this instance by rewriting their ownership
-/// tags. The ports are recognized by having the same tag as the server, so this must run before the
-/// server's own tag is rewritten.
+/// When a server is imported, takes over the ports that Anneal created for it, by writing this
+/// instance's ownership tag to them.
+///
+/// These ports are recognized by having the same tag as the server. Call this function before
+/// changing the server's tag.
 pub(super) async fn tag_ports(call: &Call<'_>, server: &Value) -> Result<(), Failure> {
     let previous = TagLocation::Metadata.instance_on(server);
     let Some(previous) = previous.filter(|it| *it != call.ctx.instance_id) else {

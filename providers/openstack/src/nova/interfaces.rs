@@ -22,8 +22,8 @@ use crate::object::{Call, ObjectRecord};
 
 const FLOATING_IPS: Collection = Collection::network("floatingips", "floatingip", "floatingips");
 
-/// Field in the server's JSON that carries the MAC addresses of the declared interfaces until they
-/// are persisted.
+/// A temporary field that Anneal adds to a server's JSON, with the MAC addresses of the interfaces
+/// that the template declares. The list is later saved in the server's `ObjectRecord`.
 pub(super) const DECLARED: &str = "anneal:interfaces";
 
 /// Lists the interfaces attached to `server`.
@@ -83,7 +83,8 @@ struct ManagedInterfaces<'a> {
     /// The ports that belong to the server rather than to a separate port resource. They are
     /// recognized by their ownership tag, or were recorded when the server was imported.
     implicit_ports: Vec<Value>,
-    /// MAC addresses of the previously declared interfaces, if they were recorded.
+    /// MAC addresses of the interfaces that the template declared at the last create or update.
+    /// `None` if the server's record has no such list.
     recorded_macs: Option<&'a Vec<Value>>,
     /// Port IDs of the template's interfaces that have no IP address. Nova omits such interfaces
     /// from the server's `addresses`, so they are missing from `recorded_macs`.
@@ -196,9 +197,8 @@ pub(super) async fn change(
     wait_until_unlisted(call, server, &gone).await?;
     let mut addresses = Vec::with_capacity(wanted.len());
     for (network, interface) in wanted.iter().zip(found) {
-        // Also configure the port of an attached interface that is not yet recorded as belonging to
-        // the template. An interrupted attempt may have attached the interface without configuring
-        // its port.
+        // An interrupted update may have attached an interface without configuring its port. So
+        // treat an attached interface as new unless Anneal has already recorded it.
         let is_new = interface
             .as_ref()
             .is_none_or(|found| !managed.contains(found));
@@ -266,9 +266,11 @@ pub(super) async fn detach(
     Ok(())
 }
 
-/// Waits until the server's `addresses` omit the detached interfaces. Nova updates that cache after
-/// it has unbound the ports, and a stale copy would be persisted and later reported as drift. The
-/// interfaces are already detached, so a timeout is not an error.
+/// Waits until the detached interfaces in `gone` disappear from the server's `addresses`.
+///
+/// Nova updates `addresses` only after unbinding the ports. If Anneal stored the outdated value,
+/// the update would later look like drift. A timeout is not an error, because the interfaces are
+/// already detached.
 async fn wait_until_unlisted(call: &Call<'_>, server: &str, gone: &[Value]) -> Result<(), Failure> {
     let is_gone = |mac: &str| gone.iter().any(|interface| interface["mac_addr"] == mac);
     let since = Instant::now();

@@ -350,8 +350,9 @@ impl ResourceType for KeyPair {
         given: &str,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Heat exports only the key pair's name, even if the pair belongs to another user. If
-        // `given` is the declared name, build the full ID, including the user, from the properties.
+        // The ID of another user's key pair is `USER/NAME`, but a Heat export gives only the name.
+        // If `given` equals the name in the template, build the full ID from the template's
+        // properties.
         let declared = id_of(call, properties).await?;
         let is_declared = given == text(properties, "name");
         Ok(Some(if is_declared {

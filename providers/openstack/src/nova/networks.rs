@@ -51,13 +51,15 @@ pub(super) fn declared(properties: &Values) -> Vec<Values> {
     networks.filter_map(given).collect()
 }
 
-/// Returns whether a network entry needs an implicit port.
+/// Returns whether Anneal must create the port for this entry of a server's `networks`, instead of
+/// leaving that to Nova. Such a port is called an implicit port.
 pub(super) fn needs_implicit_port(network: &Values) -> bool {
     !network.contains_key("port")
         && (network.contains_key("subnet") || network.contains_key("port_extra_properties"))
 }
 
-/// Returns whether a server with these properties needs any implicit port.
+/// Returns whether any entry of the server's `networks` needs a port that Anneal creates itself,
+/// instead of leaving that to Nova.
 pub(super) fn has_implicit_ports(properties: &Values) -> bool {
     declared(properties).iter().any(needs_implicit_port)
 }
@@ -177,11 +179,15 @@ pub(super) async fn tagged_ports(call: &Call<'_>) -> Result<Vec<Value>, Failure>
         .await
 }
 
-/// Number of hex digits of the entry's digest in an implicit port's name.
+/// A port that Anneal creates for a server is named after a digest of its `networks` entry. This
+/// many hex digits of the digest are used.
 const DIGEST_HEX_DIGITS: usize = 12;
 
-/// Returns the name of the implicit port for the `nth` of several identical entries. The name
-/// depends on the entry's content, so reordering `networks` does not change it.
+/// Returns the name of the port that Anneal creates for `network`, an entry of a server's
+/// `networks`.
+///
+/// The name contains a digest of the entry instead of its position, so reordering the list does not
+/// change the name. `nth` distinguishes identical entries.
 pub(super) fn port_name(call: &Call<'_>, network: &Values, nth: usize) -> String {
     let mut entry: Vec<String> = network
         .iter()
@@ -198,8 +204,8 @@ pub(super) fn port_name(call: &Call<'_>, network: &Values, nth: usize) -> String
     )
 }
 
-/// Returns the ID of the implicit port for a network entry. Creates the port unless an earlier
-/// attempt already did.
+/// Creates the port for `network`, an entry of a server's `networks`, and returns the port's ID.
+/// Reuses a port from `existing` if an earlier attempt has already created it.
 async fn ensure_implicit_port(
     call: &Call<'_>,
     properties: &Values,
@@ -275,8 +281,9 @@ pub(super) async fn abandon(call: &Call<'_>, setup: NetworkSetup) {
     }
 }
 
-/// Returns whether a deleted server's port is now used by another device. The port may still name
-/// the deleted server, because Nova can unbind it late.
+/// Returns whether the port of a deleted server has since been attached to another device. A
+/// non-empty `device_id` is not proof, because Nova may take a while to clear the deleted server's
+/// ID.
 async fn is_reused(call: &Call<'_>, port: &Value) -> Result<bool, Failure> {
     let Some(device) = port["device_id"].as_str().filter(|it| !it.is_empty()) else {
         return Ok(false);

@@ -38,8 +38,8 @@ pub(super) async fn implicit_ports(
     Ok(ports)
 }
 
-/// Returns the name of each entry's implicit port, or `None` for an entry that names an existing
-/// port or lets Nova create it.
+/// For each entry of a server's `networks`, returns the name of the port that Anneal creates for
+/// the entry. The name is `None` if the entry uses an existing port, or if Nova creates the port.
 fn port_names(call: &Call<'_>, entries: &[Values]) -> Vec<Option<String>> {
     let name = |(index, entry): (usize, &Values)| {
         let equal = entries[..index].iter().filter(|other| *other == entry);
@@ -91,9 +91,9 @@ impl Previous<'_> {
         match (self.names.iter().position(is_match), self.imported(port)) {
             (Some(index), _) => self.entries[index].get(EXTRA).cloned().unwrap_or_default(),
             (None, Some(extra)) => extra.clone(),
-            // The port's previous `port_extra_properties` are unknown. Assume that
-            // `allowed_address_pairs` and `qos_policy`, the most important keys, were set. The
-            // update then clears them unless the template declares them.
+            // No record shows which `port_extra_properties` were applied to this port. Assume that
+            // the two most important were set: `allowed_address_pairs` and `qos_policy`. The update
+            // then clears both, unless the template declares them.
             (None, None) => json!({ "allowed_address_pairs": [], "qos_policy": "" }),
         }
     }
@@ -129,7 +129,8 @@ pub(super) async fn update(
         None if !selectors[index].port.is_null() => true,
         None => previous.port(it).is_none() && previous.entries.contains(&entries[index]),
     });
-    // Match a changed entry to the port of the previous entry at the same index, if possible.
+    // Next, pair each changed entry of `networks` with the port that belonged to the same list
+    // position before the update, if that port still fits the entry.
     matching.assign(|index, it| {
         previous.is_named(it, previous.names.get(index).and_then(Option::as_ref))
     });
@@ -184,8 +185,8 @@ async fn explicit_ports(
     Ok(explicit)
 }
 
-/// Returns the fields to update so that a port matches its entry. Removed properties are reset to
-/// their defaults.
+/// Returns the body of an update that makes `port` match its entry in the server's `networks`
+/// property. Settings that were removed from the entry are reset to their defaults.
 async fn changed_fields(
     call: &Call<'_>,
     port: &Value,

@@ -72,7 +72,8 @@ impl Selector {
             && (self.mac_address.is_null() || self.has_mac_address(interface))
     }
 
-    /// Whether the entry names a port or an address that only one interface can have.
+    /// Whether this entry of `networks` requests a specific port, fixed IP or MAC address. Two
+    /// interfaces cannot share any of these.
     pub(super) fn is_exclusive(&self) -> bool {
         !(self.port.is_null() && self.fixed_ip.is_null() && self.mac_address.is_null())
     }
@@ -107,8 +108,9 @@ impl<'a> Matching<'a> {
         }
     }
 
-    /// Matches each unmatched selector to the first free interface that satisfies it and passes
-    /// `accepts(index, interface)`. The most specific selectors are matched first.
+    /// Pairs each unpaired entry of `networks` with the first unpaired interface that fits the
+    /// entry and passes `accepts(entry index, interface)`. Specific entries, such as those with a
+    /// fixed IP, choose first.
     pub(super) fn assign(&mut self, accepts: impl Fn(usize, &Value) -> bool) {
         let mut order: Vec<usize> = (0..self.selectors.len()).collect();
         order.sort_by_key(|index| {
@@ -131,7 +133,8 @@ impl<'a> Matching<'a> {
         all.filter_map(|(selector, interface)| Some((selector, interface.as_ref()?)))
     }
 
-    /// Iterates over the selectors that matched no interface.
+    /// Iterates over the entries of the server's `networks` property that have not been paired with
+    /// an attached interface.
     pub(super) fn open(&self) -> impl Iterator<Item = &Selector> {
         let all = self.selectors.iter().zip(&self.assigned);
         all.filter_map(|(selector, interface)| interface.is_none().then_some(selector))

@@ -166,8 +166,9 @@ impl ResourceType for Server {
         // versions accept.
         request.version = networks.version;
         let created = call.send(request).await;
-        // Clean up only after a definite rejection. If the outcome is unknown, the server may
-        // exist, and the next probe handles its ports.
+        // If Nova definitely rejected the request, delete the ports that were created for the
+        // server. If the outcome is unknown, the server may exist and use them. The later search
+        // for the server then takes care of the ports.
         let is_refused = |failure: &Failure| failure.verdict == FailureEffect::NothingDone;
         if created.as_ref().is_err_and(is_refused) {
             networks::abandon(call, networks).await;
@@ -336,7 +337,8 @@ impl ResourceType for Server {
         call: &Call<'_>,
         record: Option<&ObjectRecord>,
     ) -> Result<(), Failure> {
-        // An incomplete create may have left implicit ports that were never recorded.
+        // Delete the ports that Anneal created for the server. Also search for such ports if the
+        // server's creation never completed, because the `ports` flag may not have been saved.
         if record.is_none_or(|record| !record.whole || record.own["ports"] == true) {
             networks::delete_ports(call).await?;
         }
@@ -353,7 +355,8 @@ impl ResourceType for Server {
     ) -> Result<Option<String>, Failure> {
         let found = tag::find(self, call, properties).await?;
         if found.is_none() && properties.is_none_or(networks::has_implicit_ports) {
-            // The server was never created or has been deleted, so its implicit ports are orphaned.
+            // The server was never created or has been deleted. Delete the ports that Anneal
+            // created for the server, which would otherwise leak.
             networks::delete_ports(call).await?;
         }
         Ok(found)
@@ -381,8 +384,9 @@ impl ResourceType for Server {
         properties: &Values,
         before: Option<&ObjectRecord>,
     ) -> Value {
-        // Once Anneal has created ports for this server, keep the `ports` flag set. Those ports may
-        // still exist after their entries are removed from `networks`.
+        // The `ports` flag records that Anneal has created ports for this server, and must delete
+        // them with the server. Never clear the flag, because a port can outlive its entry in
+        // `networks`.
         let had_ports = before.is_some_and(|record| record.own["ports"] == true);
         let mut type_data = json!({
             "ports": had_ports || networks::has_implicit_ports(properties),

@@ -13,8 +13,8 @@ use crate::object::descriptor::TypeDescriptor;
 use crate::object::tag::TagLocation;
 use crate::object::{Call, ResourceType};
 
-/// First Nova microversions with soft policies, and with `rules` and a single `policy`,
-/// respectively.
+/// The first Nova microversion that supports soft policies, such as `soft-affinity`. The next
+/// constant is the first microversion that takes `rules` and a single `policy`.
 const SOFT_POLICY_VERSION: &str = "2.15";
 const RULES_VERSION: &str = "2.64";
 

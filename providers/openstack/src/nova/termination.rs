@@ -23,7 +23,8 @@ const REPORTED_FLAGS: &str = "2.3";
 /// First Nova microversion that can change `delete_on_termination` on an attached volume.
 const MUTABLE_ATTACHMENTS: &str = "2.85";
 
-/// Key in [`ObjectRecord::own`] that lists the server's volumes until its creation completes.
+/// Key in [`ObjectRecord::own`] for the pre-existing volumes that a new server attaches. The list
+/// protects these volumes if the create fails, and is dropped once the create completes.
 const KEY: &str = "volumes";
 
 /// A pre-existing volume that the template attaches to a server.

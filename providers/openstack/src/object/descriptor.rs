@@ -283,8 +283,9 @@ pub(crate) fn set_name_and_tag(
     descriptor.tag.add_to(call.ctx, body);
 }
 
-/// Returns whether the type stores its generated name in the description. Floating IPs have no name
-/// field, so `up --adopt` needs the description to match an unassociated address to its resource.
+/// Returns whether objects of this type keep their generated name in the `description` field. Only
+/// floating IPs do, because they have no name field. `up --adopt` needs that name to tell which
+/// resource an unassociated address belongs to.
 pub(crate) fn is_labelled(descriptor: &TypeDescriptor) -> bool {
     descriptor.collection.path == "floatingips"
 }

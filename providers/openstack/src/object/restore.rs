@@ -12,9 +12,10 @@ use super::ObjectRecord;
 
 pub(crate) const PROPERTY: &str = "restore";
 
-/// Maximum number of completed restore requests in an `ObjectRecord`. They are remembered so that
-/// rolling back to a revision with an old request does not repeat the restore. Only retained
-/// revisions can be rolled back to, so the list can be bounded.
+/// Maximum number of completed snapshot restores that an `ObjectRecord` remembers.
+///
+/// Rolling a stack back can bring back an old restore request, which must not run again. A stack
+/// keeps only a limited number of revisions, so this list can be limited too.
 const MAX_REMEMBERED: usize = 32;
 
 /// Returns the schema of the `restore` property. `copy` is the word that the descriptions use for

@@ -32,9 +32,9 @@ pub(crate) struct Status {
 /// failed.
 const DELETE_ERROR_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// Maximum time between direct reads of a server that is building or being deleted. In between,
-/// polling uses a cheaper filtered listing (see [`Transition`]). A cloud that ignores the filter
-/// would list the server forever, hence this limit.
+/// While a server is building or being deleted, Anneal polls a cheap list of the servers in that
+/// state (see [`Transition`]). A cloud that ignores the list's filter would include the server
+/// forever. The server itself is therefore read at least this often.
 const MAX_TIME_WITHOUT_READ: Duration = Duration::from_secs(30);
 
 /// The provisioning stage of an object.
@@ -150,8 +150,9 @@ impl Status {
     }
 }
 
-/// Waits while a server is known to be in `transition`, which costs much less than reading the
-/// server. Returns at once for other objects.
+/// Waits while Nova lists the server as still building or still being deleted, as selected by
+/// `transition`. Polling that list is much cheaper than reading the server. Returns immediately for
+/// objects other than servers.
 async fn wait_while_in(
     call: &Call<'_>,
     kind: &dyn ResourceType,

@@ -15,7 +15,8 @@ use crate::object::{Call, ResourceType};
 /// Where a resource type stores its ownership tag.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum TagLocation {
-    /// The tag is appended to the description. A trunk may move the tag to its Neutron tags.
+    /// The ownership tag is appended to the object's `description`. For a Neutron trunk, the tag
+    /// may later be moved to the `tags` field.
     Description,
     /// The tag is a metadata entry with the key [`KEY`].
     Metadata,
@@ -24,7 +25,8 @@ pub(crate) enum TagLocation {
     Name,
     /// No tag is needed, because these fields identify the object uniquely.
     UniqueFields(&'static [&'static str]),
-    /// No tag is stored. The type overrides `find` instead.
+    /// Objects of this type have no ownership tag. The type implements `ResourceType::find` itself
+    /// to locate its object.
     None,
 }
 
@@ -147,12 +149,13 @@ pub(crate) async fn find<T: ResourceType + ?Sized>(
     find_owned(kind, call, properties, &objects).await
 }
 
-/// Returns the most selective listing query with which to search for the object of an interrupted
-/// create. The flag is `true` if the query cannot miss the object.
+/// Returns `(query, is_exhaustive)`. The query is the narrowest list filter for finding the object
+/// that an interrupted create may have produced. If `is_exhaustive` is `true`, the filter cannot
+/// miss that object.
 ///
-/// A query by name or by declared description can miss the object, because the expected value may
-/// have changed since the create. The resource may have been renamed, or the value may come from
-/// another resource that was recreated.
+/// A filter on the name or the declared description is not exhaustive. Either value may have
+/// changed since the create, because the resource was renamed or the value comes from a resource
+/// that was recreated.
 fn probe_query(
     descriptor: &TypeDescriptor,
     call: &Call<'_>,
@@ -216,8 +219,8 @@ pub(crate) fn require_properties(properties: Option<&Values>) -> Result<&Values,
 ///
 /// # Errors
 ///
-/// Returns an error if the type uses its name as the tag and an object with the declared name
-/// exists, because the owner of that object cannot be determined.
+/// Some types mark ownership only with a temporary generated name. For those, fails if an object
+/// already has the name from the template, because its owner cannot be determined.
 pub(crate) async fn find_owned<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,

@@ -27,8 +27,9 @@ const CONTAINER_META: &str = "X-Container-Meta";
 const ACCOUNT_META: &str = "X-Account-Meta";
 const PURGE: &str = "PurgeOnDelete";
 
-/// Key in `ObjectRecord::own` that stores the container's ownership tag. The tag is normally this
-/// instance's ID, but after a cluster restore it may be the ID from the original cluster.
+/// Key in `ObjectRecord::own` that remembers the instance ID in the container's ownership tag. This
+/// is normally the current instance's ID. In a cluster restored from a backup, the tag may still
+/// hold the ID from the original cluster.
 const OWNER: &str = "owner";
 
 pub(super) struct Container;
@@ -116,8 +117,8 @@ impl ResourceType for Container {
         _properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        // Leave the update to `complete`. That method receives the previous record, which is needed
-        // to find the metadata keys to remove.
+        // Send no request here. `complete` runs next and performs the update, because only
+        // `complete` receives the previous record, which lists the metadata keys to remove.
         Ok(UpdateOutcome::Applied)
     }
 

@@ -74,9 +74,9 @@ impl SignalReader {
         let object = &self.location.object;
         let entries = super::list(call, &super::segment(&self.location.container)?).await?;
         let current = entries.iter().find(|it| it["name"] == *object).cloned();
-        // Avoid counting the latest upload twice. Swift archives the current object as a version
-        // before it accepts the next upload, so a listing can contain both. A version's name ends
-        // with its upload time, which identifies the duplicate.
+        // Before Swift overwrites an object, it saves a copy as a version. A listing taken at that
+        // moment shows the latest upload twice. A version's name ends with its upload time, so skip
+        // the version with the same time as the current object.
         let uploaded_at = current.as_ref().and_then(|current| {
             let time = humantime::parse_rfc3339_weak(current["last_modified"].as_str()?).ok()?;
             Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs_f64())
@@ -226,8 +226,9 @@ impl ResourceType for Signal {
         _call: &Call<'_>,
         _properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
-        // Report no object, so that an interrupted wait starts again. The new wait finds the
-        // earlier signals in Swift.
+        // Creating this resource only waits for signals. After an interruption, report that no
+        // object exists, so that the wait starts again. No signals are lost, because they stay in
+        // Swift.
         Ok(None)
     }
 

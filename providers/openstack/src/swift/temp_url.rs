@@ -23,7 +23,8 @@ pub(super) struct ObjectLocation {
 
 /// Returns a URL that allows `PUT` requests to an object.
 pub(super) fn sign(account_url: &str, container: &str, object: &str, key: &str) -> String {
-    // The signature covers the path from the API version onwards.
+    // Swift verifies the signature against the part of the URL that starts at `/v1`, so drop the
+    // scheme, the host and any path prefix.
     let account = &account_url[account_url.rfind("/v1").unwrap_or_default()..];
     let message = format!("PUT\n{EXPIRES_AT}\n{account}/{container}/{object}");
     format!(

@@ -164,7 +164,8 @@ impl<'a> Engine<'a> {
         self.provider.apply(&context, request).await
     }
 
-    /// Runs a handover step with the resource as the object being replaced.
+    /// Calls the provider's `hand_over` as if `resource` were being replaced, for example to make a
+    /// server release its ports.
     pub(crate) async fn hand_over(
         &self,
         resource: &Resource,

@@ -130,8 +130,9 @@ async fn detached_address_is_not_recorded_while_nova_still_lists_it() {
     let mut server = Resource::create(&cloud, "server", SERVER, declared).await;
     let stale = json!({ "server": server.made.attributes["show"] });
     let read = Fault::on("compute", "GET", &format!("/servers/{}$", server.id()));
-    // Return the stale server for four reads. An update that does not wait for Nova reads only
-    // three times, and would store the stale addresses.
+    // Make Nova return the server's old addresses for the next four reads. An update reads the
+    // server three times unless it waits for the addresses to change, so this test fails without
+    // that wait.
     cloud.fault(read.responds(200, stale).times(4));
     server.declared["networks"] = json!([{ "allocate_network": "none" }]);
     server.update().await;

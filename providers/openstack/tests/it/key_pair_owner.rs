@@ -34,7 +34,8 @@ async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
             assert!(failure.message.contains("belongs to user"), "{failure}");
         }
     };
-    // The fake ignores `user_id` from a non-admin user, and searches Bob's own pairs instead.
+    // Bob is not an admin, so the fake cloud ignores the `user_id` in his requests and searches
+    // only his own key pairs. The owner's pair must not be mistaken for deleted.
     assert_untouched().await;
     let properties = json!({ "name": "key", "public_key": PUBLIC_KEY });
     let bobs_own = bob.create("own", KEY_PAIR, properties).await;

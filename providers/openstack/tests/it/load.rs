@@ -121,8 +121,8 @@ async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
         read_all(&engine, &new).await;
         assert_eq!(cost(&front, collection), (1, 24), "{collection}");
 
-        // The 12 old objects are not among the newest 24 that the list request returns, so each
-        // needs its own request.
+        // The batched list request returns only the newest 24 objects, which include none of the 12
+        // old objects. Expect that request plus 12 individual reads.
         read_all(&engine, &old).await;
         assert_eq!(cost(&front, collection), (13, 36), "{collection}");
     }
@@ -225,9 +225,9 @@ async fn probe_after_a_lost_create_does_not_list_the_project() {
         assert_eq!(cost(&front, collection).1, 1, "{collection}");
         let found = engine.find("never-created", type_name, &properties).await;
         assert_eq!(found, Ok(None));
-        // Proving absence should take a single filtered request that returns no objects. Floating
-        // IPs also need a full listing: their filter contains the resource's name, which may have
-        // changed since the create.
+        // Searching for an object that was never created should cost one request, which returns no
+        // objects. Floating IPs are exempt. Their filter uses the resource's name, which can
+        // change, so an empty result is followed by a full listing.
         let cost = cost(&front, collection);
         assert!(
             cost == (1, 0) || collection == "floatingips",

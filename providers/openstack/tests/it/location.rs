@@ -114,8 +114,9 @@ async fn wrong_project_is_refused_even_if_other_settings_changed() {
         return;
     };
     let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
-    // Use a session in another project, but edit the stored digests so that the only apparent
-    // configuration change is how the region is specified.
+    // Log in to the wrong project. Then edit the stored digests of the configuration, so that the
+    // project setting appears unchanged and only the region setting differs. The provider must
+    // still notice the wrong project.
     let other = engine.as_user("admin", "admin");
     let mut asked = other.config["auth"]
         .as_object()
@@ -177,8 +178,9 @@ async fn adding_or_removing_an_endpoint_override_changes_nothing() {
         let url = format!("{}/volume/v3/%(project_id)s", front.url);
         config["volumev3_endpoint_override"] = url.into();
         config["interface"] = "internalURL".into();
-        // Also change `auth_url`. If the provider mistook the override for a new location, this
-        // change would make the provider plan a replacement.
+        // The provider plans a replacement only if the location differs and a setting such as
+        // `auth_url` has changed. Change `auth_url` too, so that the test fails if the endpoint
+        // override is mistaken for a new location.
         config["auth"]["auth_url"] = format!("{}/identity", front.url).into();
     });
     let volume = direct.create("data", VOLUME, json!({ "size": 1 })).await;

@@ -211,7 +211,8 @@ async fn session_renews_expired_token() {
         .create("before", "OS::Neutron::Net", &properties)
         .await;
     fake.expire_tokens();
-    // The first request logs in again. Later requests must still know the service endpoints.
+    // The token has expired, so creating `first` triggers a new login. Creating `second` checks
+    // that the session still has its service endpoints after that login.
     for name in ["first", "second"] {
         let properties = json!({ "name": name });
         let made = cloud.create(name, "OS::Neutron::Net", &properties).await;

@@ -27,7 +27,8 @@ fn is_deleted_first(cloud: &Cloud, resource: &Resource<'_>) -> bool {
 #[tokio::test]
 async fn removing_backup_id_keeps_the_volume_and_a_rollback_keeps_its_data() {
     let cloud = Cloud::start().await;
-    // Import the volume instead of restoring it, because a real cloud may have no backup service.
+    // The test needs a volume that declares `backup_id`, but a real cloud may have no backup
+    // service. Create a plain volume, and import it with that declaration.
     let original = Resource::create(&cloud, "volume", VOLUME, json!({ "size": 1 })).await;
     let mut volume = original.in_new_cluster();
     let restored = json!({ "size": 1, "backup_id": BACKUP });

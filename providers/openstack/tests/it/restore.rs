@@ -26,8 +26,8 @@ async fn check_restores(resource: &mut Resource<'_>, cloud: &Cloud, copy: &str) 
         let writes = declare(resource, cloud, request).await;
         let restores = writes.iter().filter(|write| write.contains(copy));
         assert_eq!(restores.count(), 1, "{writes:?}");
-        // Neither returning to the original template (null) nor rolling back to an earlier restore
-        // request may cause a write.
+        // A restore must run only once. Removing the `restore` property (null), or setting it to a
+        // request that has already run, must send no write to the cloud.
         for later in [&Value::Null, request, &first, &Value::Null] {
             assert_eq!(declare(resource, cloud, later).await, [""; 0], "{later}");
         }

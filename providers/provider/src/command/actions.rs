@@ -107,9 +107,11 @@ impl CommandProvider {
             attributes: None,
         };
         let ended = self.run(ctx, run).await.inspect_err(|failure| {
-            // If the command permanently failed to start, no object exists. Remove this host's
-            // record of the create, which may contain secrets. Keep the record after a transient
-            // failure, because another engine may still be running the command.
+            // A permanent failure to start the command means that no object was created. Remove the
+            // record of this attempt from the host, because the record may contain secrets.
+            //
+            // Keep the record after a transient failure, because another engine may still be
+            // running the command.
             if (failure.class, &failure.verdict)
                 == (FailureClass::Permanent, &FailureEffect::NothingDone)
             {
@@ -156,9 +158,10 @@ impl CommandProvider {
         Ok(changed)
     }
 
-    /// Builds the failure for a `create` that did not exit with 0. The engine deletes objects that
-    /// are reported as left behind, so an object is reported only if it certainly did not exist
-    /// before the create.
+    /// Builds the failure for a `create` command that did not exit with 0.
+    ///
+    /// The failure can report a partially created object, which the engine will then delete. An
+    /// object is therefore reported only if it certainly did not exist before the command ran.
     async fn create_failed(
         &self,
         ctx: &CallContext,
@@ -192,9 +195,9 @@ impl CommandProvider {
                 failure
             }
             Err(reason) => {
-                // `ours` means that the object did not exist before the create. In that case, keep
-                // this host's record of the create: if a later `read` finds the object, the record
-                // proves that this instance owns it.
+                // The failed create may or may not have left an object. If no object existed
+                // beforehand (`ours`), keep the record of this attempt. The record proves ownership
+                // if a later `read` finds an object.
                 if !ours {
                     RECORDS.remove(ctx);
                 }
@@ -232,9 +235,9 @@ impl CommandProvider {
         }
         let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
         let before = prior.attributes.cloned().unwrap_or_default();
-        // Skip the command if the changed properties affect only stored state. If no property
-        // changed, the update is due to drift or unknown previous properties, so the command must
-        // run.
+        // Skip the `update` command if none of the changed properties affects the object. Do not
+        // skip if `changed` is empty: the update then repairs drift, or the previous properties are
+        // unknown.
         let skip_command = !changed.is_empty() && changed.iter().all(|path| effect(path).is_none());
         let Some(program) = spec.update.as_ref().filter(|_| !skip_command) else {
             return Ok(Applied::Done(spec.to_object(physical_id, before)));
@@ -286,9 +289,9 @@ impl CommandProvider {
                 "cannot delete the object: its `delete` command is not known",
             ));
         };
-        // Skip `delete` for a tainted object that Anneal's first release recorded (`spec.ours` is
-        // unset). That release claimed any object that it found after a failed create, so the
-        // object may have another owner.
+        // After a failed create, Anneal's first release claimed any object that it found, even an
+        // object with another owner. Do not run `delete` for such an object. These instances are
+        // marked as `tainted`, and their stored spec has no `ours` value.
         let not_ours = tainted && !prior.private.is_empty() && spec.ours.is_none();
         let Some(program) = spec.delete.as_ref().filter(|_| !not_ours) else {
             release_ownership(ctx, &spec, prior.physical_id);

@@ -28,16 +28,19 @@ const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
 pub(super) enum ReadOutcome {
     Exists(Values),
     Absent,
-    /// The command exited with neither 0 nor 1, or was killed.
+    /// The `read` command did not show whether the object exists. The command was killed, or exited
+    /// with a code other than 0 (exists) or 1 (absent).
     Inconclusive(Failure),
 }
 
-/// The action to take, based on the `read` that runs before a create.
+/// Before running a resource's `create` command, the provider runs its `read` command to see
+/// whether the object already exists. This enum says how to proceed.
 pub(super) enum CreateCheck {
     /// Run the `create` command. `ours` is `true` if `read` confirmed that the object does not
     /// exist yet. Any object found later then belongs to this instance.
     Run { ours: bool },
-    /// Do not run the create, and return this result.
+    /// Skip the `create` command, and return this result to the engine instead, for example a
+    /// conflict with an existing object.
     Skip(Applied),
     /// The object already exists and `adopt` is set. Holds the attributes printed by `read`.
     Adopt(Values),
@@ -88,8 +91,9 @@ impl CommandProvider {
         }
         let id = match last_object(ctx, spec)? {
             Some(LastObject { physical_id: None }) => return Ok(CreateCheck::Run { ours: false }),
-            // The object belongs to the instance being replaced. Report that instance's id, so that
-            // the engine deletes the old object first.
+            // The existing object belongs to this resource's previous instance, which is being
+            // replaced. Report a conflict with that object's physical id, so that the engine
+            // deletes the old object first.
             Some(LastObject {
                 physical_id: Some(holder),
             }) => holder,
@@ -105,8 +109,10 @@ impl CommandProvider {
     }
 }
 
-/// Interprets a `read` that exited with 1. Programs such as `test` and `cat` use the same code when
-/// they lack permissions or credentials, and a false absence would recreate or forget the object.
+/// Decides whether exit code 1 from the `read` command really means that the object is absent.
+///
+/// Programs such as `test` and `cat` also exit with 1 if they lack permissions or credentials.
+/// Trusting the code in that case would make Anneal recreate or stop tracking an existing object.
 pub(super) fn confirm_absence(
     ctx: &CallContext,
     prior: Prior<'_>,
@@ -131,9 +137,11 @@ pub(super) fn confirm_absence(
     Ok(ReadOutcome::Absent)
 }
 
-/// Takes a host-wide lock that serializes creates with the same `read` command. Without the lock,
-/// two creates could both find the object absent, and the create that fails would claim the other's
-/// object.
+/// Takes a host-wide lock, so that resources with the same `read` command are created one at a
+/// time.
+///
+/// Without the lock, two resources could both see that the object is absent and run `create`. The
+/// resource whose command fails would then mistake the other's object for its own.
 pub(super) async fn lock_for_create(
     ctx: &CallContext,
     spec: &CommandSpec,
@@ -157,7 +165,8 @@ pub(super) async fn lock_for_create(
     }
 }
 
-/// Determines the owner of an object found after a lost create.
+/// Decides whether an existing object belongs to this instance, after its `create` command was
+/// interrupted with an unknown outcome.
 pub(super) fn determine_ownership(
     ctx: &CallContext,
     spec: &CommandSpec,
@@ -165,21 +174,25 @@ pub(super) fn determine_ownership(
     let attempt = RECORDS.load::<CommandSpec>(ctx)?;
     Ok(match attempt.map(|attempt| attempt.ours) {
         _ if spec.adopt => ObjectOwnership::Ours,
-        // `Some(Some(true))`: the object was absent before the create, so this instance created it.
-        // `Some(None)`: Anneal's first release wrote the record and did not track ownership. That
-        // release claimed any object found after an interrupted create, so do the same.
+        // `Some(Some(true))`: the object did not exist before `create` ran, so `create` produced
+        // it.
+        //
+        // `Some(None)`: the record is from Anneal's first release, which had no `ours` field. Keep
+        // that release's behavior, which was to always claim the object.
         Some(None | Some(true)) => ObjectOwnership::Ours,
-        // A record is written on the host before `create` runs. This host has none, so `create`
-        // never started and cannot have produced the object.
+        // Anneal saves a record on the host before running `create`, and the interrupted call ran
+        // on this host. No record exists, so `create` never started and the object has another
+        // origin.
         None if ctx.host_bound => ObjectOwnership::Foreign,
-        // Claiming the object is harmless if the resource has no `delete` command.
+        // The object's origin is uncertain. Treat the object as ours anyway if the resource has no
+        // `delete` command, because Anneal can then never delete it.
         _ if spec.delete.is_none() => ObjectOwnership::Ours,
         None | Some(Some(false)) => ObjectOwnership::Unknown,
     })
 }
 
-/// Records that a probe found no object, so that an object that appears later is not attributed to
-/// the lost create.
+/// Records that an interrupted `create` command turned out to have created no object. If an object
+/// appears later, this instance will then not claim it.
 pub(super) fn record_absence(ctx: &CallContext) -> Result<(), Failure> {
     let attempt = RECORDS.load::<CommandSpec>(ctx)?;
     if let Some(mut attempt) = attempt.filter(|attempt| attempt.ours == Some(true)) {
@@ -190,22 +203,25 @@ pub(super) fn record_absence(ctx: &CallContext) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Records the object that a resource last owned. Stored per resource and `read` command.
+/// A record on this host of the object that a resource most recently owned. Lets a new instance of
+/// the resource recognize that object. Each combination of resource and `read` command has its own
+/// record.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct LastObject {
-    /// `None` if the object outlived its instance because the resource has no `delete` command.
+    /// The id of the object that the resource owns. `None` if the instance was removed but its
+    /// object still exists, because the resource has no `delete` command.
     physical_id: Option<String>,
 }
 
-/// Returns the key of the `LastObject` record. The key omits the instance id, because the record
-/// outlives the instance.
+/// Returns the name under which this host stores the resource's `LastObject` record. The name does
+/// not depend on the instance id, so that a replacement instance finds the same record.
 fn last_object_key(ctx: &CallContext, spec: &CommandSpec) -> String {
     let cluster = ctx.instance_id.rsplit_once('-').map(|(cluster, _)| cluster);
     let identity = (cluster, &*ctx.stack, &*ctx.resource, &spec.read);
     let key = format!("last {}", digest(&to_private(&identity)));
     match Sandbox::current().identity() {
-        // Include the namespace's Unix user in the key. Another team may use the same stack name,
-        // resource name and command for a different object.
+        // Another namespace on this host may use the same stack name, resource name and command for
+        // a different object. Add the namespace's Unix user id to keep the records apart.
         Some(RunIdentity::User { uid, .. }) => format!("{key} {uid}"),
         _ => key,
     }
@@ -215,8 +231,8 @@ fn last_object(ctx: &CallContext, spec: &CommandSpec) -> Result<Option<LastObjec
     RECORDS.load_as(ctx, &last_object_key(ctx, spec))
 }
 
-/// Records that the resource owns this object, so that a replacement instance can identify its
-/// predecessor.
+/// Saves the physical id of the resource's current object on this host. If the resource is replaced
+/// later, the new instance can then tell that the existing object belongs to the old instance.
 pub(super) fn record_owner(ctx: &CallContext, spec: &CommandSpec, physical_id: &str) {
     if spec.effective_read().is_some() {
         let physical_id = Some(physical_id.to_owned());
@@ -230,8 +246,9 @@ pub(super) fn record_owner(ctx: &CallContext, spec: &CommandSpec, physical_id: &
     }
 }
 
-/// Updates the `LastObject` record after an instance is deleted. Without a `delete` command the
-/// object remains, and the resource's next instance may reuse it.
+/// Records on this host that a deleted instance no longer owns its object. If the resource has no
+/// `delete` command, the object still exists, and is marked as reusable in case the resource is
+/// created again.
 pub(super) fn release_ownership(ctx: &CallContext, spec: &CommandSpec, physical_id: Option<&str>) {
     let Ok(last) = last_object(ctx, spec) else {
         // Leave an unreadable `LastObject` record unchanged. The next call that needs the record
@@ -240,8 +257,9 @@ pub(super) fn release_ownership(ctx: &CallContext, spec: &CommandSpec, physical_
     };
     let found = last.and_then(|last| last.physical_id);
     if spec.effective_read().is_none() || (found.is_some() && found.as_deref() != physical_id) {
-        // Leave the record alone. Either the resource has no usable `read` command, so ownership is
-        // not tracked, or the record already names the object of a replacement instance.
+        // Leave the `LastObject` record unchanged. Without a usable `read` command, the record is
+        // not maintained. And if the record has another id, it already belongs to the instance that
+        // replaces this instance.
         return;
     }
     let name = last_object_key(ctx, spec);

@@ -111,9 +111,10 @@ pub(super) fn schema() -> TypeSchema {
     schema.capabilities = Capabilities {
         looks: When::WithProperty("read".to_owned()),
         finds: When::WithProperty("read".to_owned()),
-        // A command from an interrupted call cannot take effect after a probe. The probe takes the
-        // same instance lock, so it cannot overlap a running command. A command that has not
-        // started yet never runs, because its guard process finds the lease expired.
+        // Once Anneal has checked the outcome of an interrupted command, that command can have no
+        // further effect. If the command is running, it holds a lock that the check also needs. If
+        // the command has not started, its guard process sees the expired lease and never starts
+        // it.
         fences: When::Always,
         cancellable: true,
         ..Capabilities::plain()
@@ -121,7 +122,9 @@ pub(super) fn schema() -> TypeSchema {
     schema
 }
 
-/// Returns the effect of changing property `name`, or `None` if no command needs to run.
+/// Returns whether a change to the property `name` updates or replaces the object. Returns `None`
+/// if the new value only needs to be stored. `has_update` says whether the resource has an `update`
+/// command.
 pub(super) fn on_change(name: &str, has_update: bool) -> Option<OnChange> {
     match name {
         "create" | "environment" | "working_directory" if has_update => Some(OnChange::InPlace),

@@ -1,7 +1,7 @@
-//! Determines the scope in which the id printed by a command is unique.
+//! Decides when two `Anneal::Command` resources with the same id refer to the same object.
 //!
-//! The id is free text, so two commands that print `42` usually refer to different objects. They
-//! refer to the same object if `delete` would run with the same inputs for both.
+//! The id is whatever the command prints, so two commands that print `42` usually mean different
+//! objects. The object is the same if `delete` would run with the same inputs for both resources.
 
 use serde_json::json;
 
@@ -10,9 +10,11 @@ use crate::identity::{IdScope, IdScopeRequest};
 
 impl CommandSpec {
     pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        // Use the `delete` command to tell which object an id refers to. Without `delete`, use
-        // `read` if `adopt` is set. A resource that neither deletes nor adopts cannot harm another
-        // resource's object, so its id need not be compared with any other.
+        // Two resources can have the same id and still mean different objects. Tell them apart by
+        // their `delete` command, or else by their `read` command if `adopt` is set.
+        //
+        // A resource with neither cannot delete or adopt another resource's object, so its id is
+        // never compared.
         let adopts_by = self.read.as_ref().filter(|_| self.adopt);
         let Some(program) = self.delete.as_ref().or(adopts_by) else {
             return IdScope::Instance;
@@ -33,8 +35,9 @@ impl CommandSpec {
                 .attributes
                 .filter(|_| uses("ANNEAL_ATTRIBUTES")),
         ]);
-        // Also include the variables that the command does not mention. A program that `delete`
-        // starts may still read them, as `psql` reads `PGHOST`.
+        // The remaining environment variables and the working directory may also affect which
+        // object is deleted, even if the command does not mention them. For example, `psql` reads
+        // `PGHOST`.
         let account = json!([other, self.working_directory]);
         let (location, account) = (location.to_string(), account.to_string());
         match self.adopt {

@@ -44,7 +44,8 @@ pub(super) struct CommandSpec {
     /// to detect a change of credentials.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) identity: Option<RunIdentity>,
-    /// The version of the namespace's secrets when a command last created or found the object.
+    /// The version that the namespace's secrets had when a command last created or found the
+    /// object. Used to detect that the commands' credentials have changed since.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) secrets_version: Option<u64>,
     /// The home directory of the Unix user who created the object. Relative paths are resolved
@@ -52,8 +53,9 @@ pub(super) struct CommandSpec {
     /// same files.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) home: Option<PathBuf>,
-    /// Names of the attributes that have ever contained a secret of the namespace. The names are
-    /// stored because the secret may since have been rotated.
+    /// Names of the attributes that have ever contained a secret of the namespace. Searching for
+    /// the current secrets is not enough, because an attribute may hold the old value of a rotated
+    /// secret.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) secret_attributes: BTreeSet<String>,
 }
@@ -81,8 +83,9 @@ impl CommandSpec {
         })
     }
 
-    /// Copies the fields that do not come from properties, such as `identity` and `home`, from the
-    /// spec stored in `prior`.
+    /// Carries the object's history over from the spec stored in `prior` to this newly parsed spec.
+    /// The copied fields, such as the Unix user and home directory, cannot be derived from the
+    /// template.
     pub(super) fn succeeding(mut self, prior: Prior<'_>) -> Self {
         if let Some(previous) = from_private::<Self>(prior.private) {
             self.identity = previous.identity;
@@ -93,8 +96,8 @@ impl CommandSpec {
         self
     }
 
-    /// Returns whether commands now run with another user, environment or secrets than the last
-    /// command that created or found the object.
+    /// Returns whether the user, environment or secrets for the namespace's commands have changed
+    /// since a command last created or found the object.
     pub(super) fn has_new_credentials(&self) -> bool {
         let sandbox = Sandbox::current();
         (self.identity, self.secrets_version) != (sandbox.identity(), sandbox.secrets_version())
@@ -123,7 +126,8 @@ impl CommandSpec {
         })
     }
 
-    /// Recovers the spec from the instance's private data, falling back to its previous properties.
+    /// Loads the `CommandSpec` that an earlier call stored in `prior.private`. If no spec is
+    /// stored, parses the last applied properties instead.
     pub(super) fn from_prior(prior: Prior<'_>) -> Option<Self> {
         from_private(prior.private).or_else(|| Self::parse(prior.properties?).ok())
     }

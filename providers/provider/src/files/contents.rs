@@ -15,10 +15,11 @@ use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
 use crate::sandbox::PinnedPath;
 
-/// Fails if the tree under `root` contains a mount point, a directory of another instance, or a
-/// file of another instance that the stack would not recreate.
+/// Checks that the directory `root` can safely be deleted with all its contents.
 ///
-/// The failure is transient, because the other instance may be about to be deleted too.
+/// Fails if the tree contains a mount point, or a directory that another resource instance owns.
+/// Another instance's file is allowed only if the stack would recreate the file. The failure is
+/// transient, because the other instance may be about to be deleted too.
 pub(super) fn check_deletable(ctx: &CallContext, root: &Path) -> Result<(), Failure> {
     let mut pending = vec![root.to_owned()];
     while let Some(dir) = pending.pop() {
@@ -82,13 +83,14 @@ fn check_entry(
     Err(Failure::nothing_done(FailureClass::Transient, message))
 }
 
-/// Returns whether `error` means that the path is gone, or too long to be a resource's `path`.
+/// Returns whether `error` means that the path no longer exists or is too long for the OS. In both
+/// cases, no resource can manage an object at that path.
 fn is_unreachable(error: &io::Error) -> bool {
     is_not_found(error) || error.kind() == io::ErrorKind::InvalidFilename
 }
 
-/// Returns whether the tag at `path` was copied, as by `cp -a`, from an object that `owner` still
-/// has elsewhere.
+/// Returns whether `path` is only a copy of the file or directory that the instance `owner` manages
+/// elsewhere. `cp -a` also copies the ownership tag, so the tag alone does not show this.
 fn is_copy(ctx: &CallContext, path: &Path, owner: &str) -> bool {
     let inode = |path: &Path| symlink_metadata(path).map(|it| (it.dev(), it.ino()));
     let original = recorded_path_of(ctx, owner).and_then(|original| inode(&original).ok());

@@ -16,11 +16,11 @@ use crate::read_values::digest;
 use crate::request::Applied;
 use crate::sandbox::{PinnedPath, Sandbox};
 
-/// Runs file system work on a blocking thread. The work continues if the caller is dropped, so
-/// `work` must check `may_act` before any side effect.
+/// Runs the file system operation `work` on a blocking thread. Dropping the returned future does
+/// not stop `work`, so `work` must check `CallContext::may_act` before each side effect.
 ///
-/// The thread has the permissions of the namespace's user, so `work` must access a stack's paths
-/// through [`PinnedPath`].
+/// The thread runs with the permissions of the namespace's Unix user. `work` must therefore use
+/// [`PinnedPath`] to access the paths that a stack declares.
 pub(super) async fn run_blocking<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Failure> + Send + 'static,
 ) -> Result<T, Failure> {
@@ -50,9 +50,11 @@ const BASE_DIRECTORIES: InstanceRecords = InstanceRecords {
     kind: "working_directories",
 };
 
-/// Resolves `path` against the cluster's recorded base directory, if that directory still exists.
-/// Using the current working directory would create a duplicate object after the engine restarts
-/// elsewhere.
+/// Makes `path` absolute. A relative path starts at the directory that this host has recorded for
+/// the cluster, if that directory still exists.
+///
+/// The current working directory would not do. If the engine restarted in another directory, the
+/// same path would name a different file, and Anneal would create a duplicate.
 pub(super) fn absolute_for(ctx: &CallContext, path: &str) -> Result<PathBuf, Failure> {
     if path.is_empty() || Path::new(path).is_absolute() || Sandbox::current().has_user() {
         return absolute(path);

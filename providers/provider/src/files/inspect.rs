@@ -15,10 +15,11 @@ use crate::sandbox::PinnedPath;
 
 /// Size of the read buffer.
 const READ_BYTES: usize = 64 * 1024;
-/// Maximum number of bytes retained around the first difference, for the excerpt.
+/// When a file differs from its expected content, at most this many bytes around the first
+/// difference are kept, to be quoted in the drift report.
 const WINDOW_BYTES: usize = 1024;
-/// Number of bytes retained before the first difference. Exceeds the context that any excerpt
-/// shows.
+/// When a file differs from its expected content, this many bytes before the first difference are
+/// kept for the drift report. The report's excerpt never needs more.
 const WINDOW_BEFORE_BYTES: usize = 256;
 
 /// The object found at a path.

@@ -22,9 +22,11 @@ use crate::sandbox::PinnedPath;
 
 const RECORDS: InstanceRecords = InstanceRecords { kind: "files" };
 
-/// The target path and fencing token of an instance's latest install attempt. The record lets the
-/// provider find a lost create without the template, and remove a staged object without scanning
-/// the directory.
+/// Saved on the host before a file or directory is created under a temporary name and renamed to
+/// `path`.
+///
+/// If the call is interrupted, `path` locates the object without the template. `fencing_token` is
+/// part of the temporary name, so a leftover can be removed without scanning the directory.
 #[derive(Debug, Serialize, Deserialize)]
 struct InstallAttempt {
     path: PathBuf,
@@ -38,23 +40,25 @@ pub(super) fn recorded_path(ctx: &CallContext) -> Result<Option<PathBuf>, Failur
     Ok(attempt.map(|attempt| attempt.path))
 }
 
-/// Returns the path at which another instance created its object, if this host has a readable
-/// record.
+/// Returns the path at which the resource instance `instance_id` created its file or directory.
+/// Returns `None` if this host has no readable record of that create.
 pub(super) fn recorded_path_of(ctx: &CallContext, instance_id: &str) -> Option<PathBuf> {
     let attempt = RECORDS.load_as::<InstallAttempt>(ctx, instance_id).ok()??;
     Some(attempt.path)
 }
 
-/// Removes the instance's staged object, if any, and its install record.
+/// Removes any temporary file or directory that this instance has left behind, and then the
+/// instance's `InstallAttempt` record.
 pub(super) fn clear_record(ctx: &CallContext) {
-    // Keep the record if the cleanup failed, because it is the only way to find the staged object.
+    // If the temporary file or directory cannot be removed, keep the record. A later cleanup needs
+    // the record to find the temporary path.
     if remove_stale_staged(ctx).is_ok() {
         RECORDS.remove(ctx);
     }
 }
 
-/// Stages the object and renames it to the final path. Returns `false` if `exclusive` is set and
-/// the path already exists.
+/// Creates the file or directory under a temporary name, and renames it to its final path. Returns
+/// `false` if `exclusive` is set and that path already exists.
 pub(super) fn install_object<T: FsObject>(
     ctx: &CallContext,
     desired: &mut T,
@@ -118,18 +122,19 @@ fn stage<T: FsObject>(ctx: &CallContext, desired: &T, staged: &Path) -> io::Resu
     Ok(InodeIdentity::of(&object.metadata()?))
 }
 
-/// Returns the uid and gid of the instance's current object, so that a rewrite preserves a manual
-/// `chown`.
+/// Returns the uid and gid of the file that this instance created, so that rewriting the file
+/// preserves a manual `chown`.
 ///
-/// Checks the inode identity instead of the ownership tag. Any user with write access to the
-/// directory could copy the tag and would then own the new content.
+/// The file is recognized by its inode, not by its ownership tag. A user with write access to the
+/// directory could plant a file with a copied tag, and would then own the rewritten file.
 fn current_owner_ids(placement: &Placement) -> Option<(u32, u32)> {
     let metadata = symlink_metadata(&placement.path).ok()?;
     let is_own = placement.object == Some(InodeIdentity::of(&metadata));
     is_own.then(|| (metadata.uid(), metadata.gid()))
 }
 
-/// Removes the object that the instance's previous attempt staged but did not install.
+/// Removes the temporary file or directory that an earlier attempt created but never renamed to its
+/// final path.
 fn remove_stale_staged(ctx: &CallContext) -> Result<(), Failure> {
     if let Some(attempt) = RECORDS.load::<InstallAttempt>(ctx)? {
         remove_staged(&staging_path(

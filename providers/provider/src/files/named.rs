@@ -193,8 +193,9 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         let applied = from_private::<T>(prior.private);
         let expected = match (intended, prior.properties) {
             (Some(intended), _) => Some(parse_for_call(ctx, intended, applied.as_ref())?),
-            // Rebuild the expected state from the last applied properties, because the private data
-            // omits the file's content. Fall back to the private data if the two disagree.
+            // The stored state (`applied`) lacks the file's content, so parse the last applied
+            // properties to get the content. Use the result only if it otherwise equals the stored
+            // state.
             (None, Some(properties)) => {
                 let parsed = parse_for_call::<T>(ctx, properties, applied.as_ref()).ok();
                 let parsed = parsed.filter(|parsed| to_private(parsed) == prior.private);
@@ -336,9 +337,11 @@ fn path_changed<T: FsObject>(prior: Prior<'_>, previous: Option<&T>, wanted: &T)
     }
 }
 
-/// Returns `true` if `path` refers to the same location as `place`, following symbolic links in the
-/// parent directories. Treating an alias as a new path would cause a replacement, which would
-/// delete the object along with the old instance.
+/// Returns `true` if `path` and `place.path` name the same file, after resolving symbolic links in
+/// their parent directories.
+///
+/// A changed path causes a replacement, which ends by deleting the old path. If both paths named
+/// the same file, that would delete the only copy.
 pub(super) fn is_at(place: &Placement, path: &Path) -> bool {
     let canonical = |path: &Path| {
         Some((
@@ -420,9 +423,9 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
         Some(TagOwner::Untagged) if is_hidden_by_mount::<T>(path) => {
             return Ok(Applied::Done(to_object_state(&wanted)));
         }
-        // A directory without an ownership tag is not this instance's directory, so report the
-        // original as gone. An untagged file is repaired instead, because editors may drop the tag
-        // when saving.
+        // A directory without an ownership tag is not the directory that this instance created, so
+        // return `Gone`. A file without a tag is repaired instead, because editors can drop the tag
+        // when they save a file.
         Some(TagOwner::Untagged) if !T::RECREATE_ON_CHANGE => return Ok(Applied::Gone),
         None | Some(TagOwner::Other(_)) => return Ok(Applied::Gone),
         Some(owner) => owner,
@@ -443,20 +446,19 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
     Ok(Applied::Done(to_object_state(&wanted)))
 }
 
-/// Records in `wanted` that the inode of `existing` is this instance's object, provided that the
+/// Remembers the inode of `existing` in `wanted` as this instance's object, but only if the
 /// engine's Unix user owns the inode.
 ///
-/// The ownership tag alone is no proof, because another user could copy the tag. That user could
-/// not create a file owned by the engine's user, so this check is safe even after an interrupted
-/// call.
+/// Another user could create a file with a copy of the ownership tag, but could not make the
+/// engine's user its owner. The owner check is therefore reliable, even after an interrupted call.
 pub(super) fn record_identity<T: FsObject>(wanted: &mut T, existing: &OpenedObject) {
     if existing.owner_ids.0 == geteuid().as_raw() {
         wanted.placement_mut().object = Some(existing.identity);
     }
 }
 
-/// Returns `true` if a file system is mounted over the directory. The directory still exists under
-/// the mount.
+/// Returns `true` if `T` is the directory type and a file system is mounted at `path`. The managed
+/// directory then still exists, but is hidden by the mount.
 fn is_hidden_by_mount<T: FsObject>(path: &Path) -> bool {
     !T::RECREATE_ON_CHANGE && is_mount_point(path)
 }

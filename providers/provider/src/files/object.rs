@@ -24,7 +24,8 @@ pub(super) struct Placement {
     pub(super) mode: u32,
     #[serde(flatten)]
     pub(super) accounts: Accounts,
-    /// The inode identity of the object that the instance created, if known.
+    /// Identifies the inode that this resource created, if known. Distinguishes the file or
+    /// directory from a later object at the same path.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) object: Option<InodeIdentity>,
 }

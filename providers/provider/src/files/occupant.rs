@@ -1,4 +1,5 @@
-//! Identifies the existing file or directory that `overwrite` or `adopt` would claim.
+//! Reports which existing file or directory a create would take over if the resource sets
+//! `overwrite` or `adopt`, and which instance owns it.
 
 use super::fs_util::as_id;
 use super::install::recorded_path_of;
@@ -8,12 +9,12 @@ use super::tag::{OwnershipTags, TagOwner};
 use crate::call::CallContext;
 use crate::identity::Occupant;
 
-/// Describes the existing file or directory that a create at this path would overwrite or adopt.
-/// Returns `None` if the calling instance already owns the object.
+/// Describes the file or directory that a create at this path would overwrite or adopt, so that the
+/// engine can check for another owner. Returns `None` if the calling instance already owns the
+/// object.
 ///
-/// The result is `Some` even if the file is missing or has no ownership tag. Another instance may
-/// still manage the path, and may be about to repair a file that was deleted or rewritten by an
-/// editor.
+/// Returns `Some` even for a missing or untagged file. Another instance may still manage the path,
+/// and be about to repair a file that was deleted or rewritten by an editor.
 pub(super) fn occupant_at(ctx: &CallContext, place: &Placement) -> Option<Occupant> {
     let tagged_by = match OwnershipTags::new(ctx).owner(&place.path, &ctx.instance_id) {
         Ok(TagOwner::Ours) => return None,

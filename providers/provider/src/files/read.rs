@@ -86,9 +86,9 @@ fn compare<T: FsObject>(
         },
     };
     let Some(mut wanted) = wanted.filter(|wanted| wanted.placement().path == path) else {
-        // No declaration is available for this path, so the object cannot be compared. Report the
-        // object as present with a placeholder difference, which triggers an update instead of a
-        // replacement.
+        // An object exists at this path, but its desired state is unknown, so no comparison is
+        // possible. Report the object with a dummy difference, so that Anneal updates the object
+        // instead of replacing it.
         let found = ObjectState {
             physical_id: as_id(path),
             ..ObjectState::default()
@@ -117,9 +117,8 @@ fn compare<T: FsObject>(
     let mut differences: Vec<_> = content_difference.into_iter().collect();
     let octal = |mode: u32| Value::from(format!("{mode:04o}"));
     if *owner == TagOwner::Untagged && !T::RECREATE_ON_CHANGE {
-        // An untagged directory gets this far only if a file system is mounted over it. Skip the
-        // remaining checks, because the mode and ownership tag would be those of the mounted file
-        // system.
+        // A directory without an ownership tag reaches this point only if a file system is mounted
+        // on it. The mount hides the directory's own mode and tag, so do not compare them.
         return Ok(Observed::present(made, differences));
     }
     if opened.mode != wanted.placement().mode {

@@ -31,7 +31,7 @@ const TAG_MAX_BYTES: usize = 1024;
 pub(super) enum TagOwner {
     /// The calling instance.
     Ours,
-    /// Another instance, with its id.
+    /// The object's ownership tag names a different resource instance. Holds that instance's id.
     Other(String),
     Untagged,
 }
@@ -91,7 +91,8 @@ impl<'a> OwnershipTags<'a> {
         })
     }
 
-    /// Removes the fallback record of a deleted object.
+    /// Removes the ownership record of a deleted file or directory. Such a record exists only if
+    /// the file system could not store the tag in an extended attribute.
     pub(super) fn remove(&self, path: &Path) {
         self.record(path).remove();
     }
@@ -103,9 +104,9 @@ impl<'a> OwnershipTags<'a> {
 
     fn write_record(&self, object: &File, path: &Path, instance_id: &str) -> io::Result<()> {
         let metadata = object.metadata()?;
-        // When acting as a namespace's Unix user, refuse to tag a file that this user does not own.
-        // The kernel cannot enforce that here, because the tag goes into a separate record file,
-        // which is written with Anneal's own permissions.
+        // A namespace's Unix user must not claim a file that belongs to another user. Check this
+        // explicitly. The tag goes into a separate file that Anneal writes with its own
+        // permissions, so the kernel would not object.
         if is_switched() && metadata.uid() != rustix::process::geteuid().as_raw() {
             return Err(Errno::PERM.into());
         }

@@ -32,8 +32,9 @@ const KILL_INTERVAL: Duration = Duration::from_millis(20);
 /// The guard kills the command this long before the call's deadline, so that the report still
 /// reaches the engine in time.
 const REPORT_MARGIN: Duration = Duration::from_secs(1);
-/// Maximum size of a report: the last output line, with up to six bytes of JSON escape per byte,
-/// plus the stderr tail.
+/// Maximum size of the JSON report that the guard sends to the engine. The report holds the
+/// command's last output line, which JSON escaping can make six times as long. Another 64 KiB allow
+/// for the end of stderr.
 const REPORT_MAX_BYTES: u64 = 6 * (OUTPUT_MAX_BYTES as u64) + 64 * 1024;
 
 /// A command to run under a guard: a separate process that kills the command if the engine dies or
@@ -43,7 +44,8 @@ pub(crate) struct GuardedCommand {
     pub(crate) environment: Vec<(String, String)>,
     pub(crate) working_directory: Option<PathBuf>,
     pub(crate) timeout: Option<Duration>,
-    /// Whether to hold the instance lock while the command runs. Required for commands with side
+    /// Whether the command takes a host-wide lock on its resource instance, so that no other
+    /// exclusive command for that instance runs at the same time. Required for commands with side
     /// effects.
     pub(crate) exclusive: bool,
     /// The log file for the command's output.
@@ -94,8 +96,9 @@ pub(crate) async fn run(
         sandbox: Sandbox::current().process()?,
     };
     let mut guard = Command::new(&companion.program);
-    // Start the guard in its own process group, unless the command runs as a namespace's Unix user.
-    // In that case the guard later calls `setsid`, which fails for a process group leader.
+    // Give the guard its own process group. If the command runs as a namespace's Unix user, the
+    // guard does that itself by calling `setsid`. That call would fail if the guard already led a
+    // group.
     if request.sandbox.user.is_none() {
         guard.process_group(0);
     }
@@ -185,7 +188,8 @@ async fn send_request_and_renewals(
         // report.
         let _ = pipe.write_all(line.as_bytes()).await;
         if lease.changed().await.is_err() {
-            // No more renewals will arrive, so the guard keeps the last lease expiry.
+            // The lease will not be renewed again. Wait forever instead of returning, so that the
+            // pipe stays open and the guard lets the command run until the last reported expiry.
             std::future::pending::<()>().await;
         }
         let renewal = LeaseRenewal {

@@ -60,7 +60,8 @@ impl Tail {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Like [`Self::text`], but masks secrets first, so that the cut cannot split a secret.
+    /// Like [`Self::text`], but with secrets masked. Masking comes before truncating to `max`
+    /// bytes, because a truncated secret would no longer be recognized.
     pub(super) fn masked_text(&self, max: usize, mask: &SecretMask) -> String {
         let mut text = mask.text(&self.text(usize::MAX));
         text.split_off(text.ceil_char_boundary(text.len().saturating_sub(max)))

@@ -12,11 +12,13 @@ use crate::call::BootTime;
 
 /// The exit code that shells use for a command that cannot be executed.
 pub(super) const CANNOT_RUN: u8 = 126;
-/// The error that the shim prints if the lease has already expired. The guard matches on this text.
+/// The error that the `guard-start` wrapper prints if the engine's lease expired before the command
+/// could start. The guard recognizes that case by this exact text.
 pub(super) const LEASE_EXPIRED: &str = "the lease ended before the command began";
 
-/// Builds the shim's arguments for running `program` before `lease_end`. The shim prefixes its own
-/// errors with `marker` to distinguish them from the command's stderr.
+/// Builds the arguments for `guard-start`, a wrapper that executes `program` only if `lease_end`
+/// has not passed. The wrapper shares stderr with `program`, so it prefixes its own errors with
+/// `marker`.
 pub(crate) fn start_arguments(
     lease_end: BootTime,
     marker: &str,

@@ -225,7 +225,8 @@ fn run_guarded(
     })
 }
 
-/// Starts the command through the shim, and returns its standard output and standard error.
+/// Starts the command through the `guard-start` wrapper, which checks the lease just before
+/// executing the command. Returns the child, and the pipes for its stdout and stderr.
 fn spawn_command(
     request: &GuardRequest,
     lease_end: BootTime,
@@ -282,8 +283,9 @@ fn take_lock(
 fn check_runnable(request: &GuardRequest) -> Result<(), String> {
     let program = request.program.first().ok_or("no program specified")?;
     if request.sandbox != ProcessSandbox::default() {
-        // Skip the checks for a sandboxed command, whose permissions and `PATH` differ from the
-        // guard's. The shim that starts the command reports these errors instead.
+        // A sandboxed command has other permissions and another `PATH` than this process, so the
+        // checks below could be wrong. Leave it to the `guard-start` wrapper to report a missing
+        // program or directory.
         return Ok(());
     }
     if let Some(directory) = &request.working_directory

@@ -55,9 +55,9 @@ fn group() -> PropertySchema {
 fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> TypeSchema {
     let mut schema = TypeSchema::new(name, description);
     schema.properties = properties;
-    // Declare the property from which the `config` attribute is computed, so that Anneal knows that
-    // secrets in the property also end up in the attribute. Searching the attribute for the secrets
-    // would miss them, because they are escaped or encoded.
+    // The `config` attribute is rendered from one property, and contains any secrets in that
+    // property. Rendering escapes or encodes the secrets, so Anneal cannot find them by searching.
+    // Declare the source property explicitly instead.
     let source = match name {
         CLOUD => "cloud_config",
         PARTS => "parts",

@@ -52,7 +52,8 @@ fn is_suspended(properties: &Values) -> bool {
     properties.get(SUSPENDED) == Some(&Value::Bool(true))
 }
 
-/// Returns whether a changed input requires a new deployment instead of an update.
+/// Returns whether the deployment must be replaced instead of updated, because an input that is
+/// marked `replace_on_change` has a new value.
 fn is_replaced_by_input(state: &DeploymentState, properties: &Values) -> bool {
     let published = state.run.configs.get("");
     published.is_some_and(|config| has_replacing_input(properties, config))
@@ -88,8 +89,9 @@ impl DeploymentProvider {
         schema.unwrap_or(&self.schemas[0])
     }
 
-    /// Runs or continues the `CREATE` or `UPDATE` deployment. Once the servers have completed it,
-    /// suspends or resumes the deployment as the properties request.
+    /// Handles an update in two steps. First, the servers run the config for `CREATE` or `UPDATE`,
+    /// which may span several calls. Once they have finished, the deployment is suspended or
+    /// resumed if the properties ask for that.
     fn update(
         &self,
         ctx: &CallContext,

@@ -26,8 +26,8 @@ use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema}
 
 /// The name of the resource type.
 pub const TYPE: &str = "Anneal::Wait";
-/// When a wait's wall-clock deadline passes, the leader sends the wait a signal that contains this
-/// field. The field's value is the deadline, as returned by [`deadline_ms`].
+/// Name of a field in the signal that the leader sends to an `Anneal::Wait` resource when its
+/// deadline passes. The field holds that wall-clock deadline, as returned by [`deadline_ms`].
 pub const DEADLINE_FIELD: &str = "deadline_ms";
 
 /// Returns the deadline in a wait's private data, in milliseconds since the Unix epoch.
@@ -35,13 +35,15 @@ pub fn deadline_ms(private: &[u8]) -> Option<u64> {
     from_private::<WaitState>(private)?.deadline_ms
 }
 
-/// Returns whether an object waits for signals from its stack's inbox.
+/// Returns whether a resource is an `Anneal::Wait` that waits for a named signal sent to its stack,
+/// instead of only for a time. `private` is the resource's stored state.
 pub fn reads_inbox(type_name: &str, private: &[u8]) -> bool {
     type_name == TYPE
         && from_private::<WaitState>(private).is_some_and(|state| state.signal.is_some())
 }
 
-/// Removes the signals that the wait with this private data has consumed or skipped.
+/// Removes from `signals` the signals that an `Anneal::Wait` resource has already consumed or
+/// skipped. `private` is that resource's stored state.
 pub fn remove_consumed(signals: &mut Vec<Signal>, private: &[u8]) {
     if let Some(state) = from_private::<WaitState>(private)
         && let Some(name) = &state.signal
@@ -132,7 +134,8 @@ struct WaitState {
 }
 
 impl WaitState {
-    /// Starts a wait at the Unix time `now`. Signals up to the number `consumed` are ignored.
+    /// Creates the state of a wait that starts at the Unix time `now`. Signals are numbered in
+    /// order, and the wait ignores those with a number up to `consumed`.
     fn start(properties: &Values, consumed: u64, now: Duration) -> Result<Self, Failure> {
         let relative = optional_seconds(properties, "seconds")?;
         let relative = relative.map(|duration| now.saturating_add(duration));
@@ -211,8 +214,9 @@ impl WaitState {
                 made: object,
                 longest: deadline.map(|deadline| deadline.saturating_sub(now)),
             }),
-            // Return the state with the failure, so that `TimedOut` is stored. Otherwise, a signal
-            // that arrives after the timeout could complete the wait during an automatic retry.
+            // Use `left_behind` so that the engine stores the `TimedOut` phase along with the
+            // failure. Otherwise an automatic retry would resume waiting, and a late signal could
+            // still complete the wait.
             Phase::TimedOut => {
                 let name = self.signal.unwrap_or_default();
                 let message = format!("timed out waiting for signal {name:?}");

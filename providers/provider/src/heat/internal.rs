@@ -108,8 +108,9 @@ impl<T: InternalProvider> Provider for T {
         InternalProvider::continue_delete(self, ctx, request).await
     }
 
-    /// Returns the stored state, because these types have no external object to read. An
-    /// interrupted update or delete is reported as not having taken effect.
+    /// Returns the stored state, because these types have no external object to read. After an
+    /// interrupted update or delete, reports that the action had no effect, because only a
+    /// completed call changes the stored state.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let prior = request.prior;
         let Some(physical_id) = prior.physical_id else {
@@ -132,7 +133,8 @@ impl<T: InternalProvider> Provider for T {
         })))
     }
 
-    /// Finds nothing, because a lost create leaves no object behind.
+    /// Always returns `None`. These resource types have no external object, so an interrupted
+    /// create leaves no object to find.
     async fn look_up(
         &self,
         _ctx: &CallContext,

@@ -1,5 +1,7 @@
-//! `Anneal::Nested`: a placeholder that the compiler generates when a template references a nested
-//! template or group. The placeholder depends on every resource inside, and exposes the referenced
+//! `Anneal::Nested`: a resource that represents a whole nested template or group.
+//!
+//! The compiler generates this resource when another part of the template refers to the nested
+//! template or group. The resource depends on all the resources inside, and exposes the referenced
 //! values as attributes.
 
 use std::time::Duration;
@@ -84,9 +86,10 @@ impl Default for NestedProvider {
 struct NestedState {
     made_of: PropertyDigests,
     reference_id: Option<String>,
-    /// The value that `get_resource` returns if `reference_id` is not set. `None` for instances
-    /// created by early releases. For those, `get_resource` still returns the physical id, so that
-    /// an upgrade does not change the resources that refer to them.
+    /// The value of the template function `get_resource`, unless `reference_id` overrides it.
+    ///
+    /// `None` if an early release created the instance. `get_resource` then still returns the
+    /// physical id, so that upgrading Anneal does not change dependent resources.
     #[serde(default)]
     nested_id: Option<String>,
 }
@@ -126,8 +129,8 @@ fn build_object(
     })
 }
 
-/// Returns the remaining pause, if any. The cluster times the pause, so it does not occupy an
-/// engine.
+/// Returns the duration in the `pause` property, or `None` if no pause is declared or the pause has
+/// elapsed. The cluster runs the timer, so that no engine is occupied in the meantime.
 fn remaining_pause(
     properties: &Values,
     prior: Option<Prior<'_>>,
@@ -173,9 +176,9 @@ impl InternalProvider for NestedProvider {
             if let Some(reason) = optional_text(properties, "refused")? {
                 return Err(Failure::refused(reason));
             }
-            // The values with which the template was expanded (`used`) differ from the actual
-            // values (`known`). Wait indefinitely. A new revision, expanded with the actual values,
-            // will cancel this call.
+            // The nested template was compiled with assumed values (`used`), but the actual values
+            // (`known`) turned out to differ. Block until this call is cancelled, which happens
+            // once the template has been recompiled with the actual values.
             wait_seconds(ctx, -1.0).await?;
         }
         let (prior, properties, received) = match request {

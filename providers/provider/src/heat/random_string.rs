@@ -182,9 +182,9 @@ impl StringGenerator {
             characters.extend((0..source.min).map(|_| random_character(source, rng)));
         }
         while characters.len() < self.length {
-            // Pick a character set uniformly. This gives the same distribution as Heat, which first
-            // makes a weighted choice between `character_classes` and `character_sequences`, and
-            // then picks uniformly within that list.
+            // Choose among all character sets with equal probability. Heat chooses in two steps:
+            // first `character_classes` or `character_sequences`, by weight, then a set from that
+            // list. The resulting distribution is the same.
             characters.push(random_character(
                 &self.sources[rng.random_range(0..self.sources.len())],
                 rng,

@@ -20,7 +20,8 @@ pub struct ScalingPolicyProvider {
     schemas: Vec<TypeSchema>,
 }
 
-/// The names that a policy type uses for its properties, values and attributes.
+/// The names of a scaling policy's properties, allowed values and attributes. The Heat and AWS
+/// resource types spell these differently.
 struct Dialect {
     type_name: &'static str,
     group: &'static str,

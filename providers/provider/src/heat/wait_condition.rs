@@ -20,8 +20,8 @@ use crate::request::{
 };
 use crate::schema::{AttributeSchema, Constraint, Kind, OnChange, PropertySchema, TypeSchema};
 
-// FROZEN: these prefixes are a storage format. The state machine decodes them into the codes
-// `wait_condition_failed` and `wait_condition_timed_out`.
+// FROZEN: never change these prefixes. Failure messages are stored with them, and the state machine
+// matches them to derive the codes `wait_condition_failed` and `wait_condition_timed_out`.
 const FAILED_PREFIX: &str = "Signalled as failed: ";
 const TIMED_OUT_PREFIX: &str = "Timed out: ";
 
@@ -109,8 +109,8 @@ fn schema(names: &FieldNames) -> TypeSchema {
 #[derive(Serialize, Deserialize)]
 struct WaitConditionState {
     made_of: PropertyDigests,
-    /// The fencing token at which the wait was last restarted, or 0. A failure signal whose
-    /// `number` is at most this value belongs to an earlier attempt and is ignored.
+    /// Failure signals with a `number` up to this value belong to an earlier attempt, and are
+    /// ignored. Set to the call's fencing token when the wait restarts, and 0 before that.
     since: u64,
 }
 

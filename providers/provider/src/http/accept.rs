@@ -20,7 +20,8 @@ impl HttpProvider {
         let Some(stored) = HttpSpec::from_prior(request.prior) else {
             return Ok(None);
         };
-        // Read with the desired settings, because the stored credentials may have been revoked.
+        // Build the read request from the template's current properties. The credentials in the
+        // stored properties may have been revoked.
         let reader = HttpSpec::parse(request.properties)?;
         let (name, pointer) = match stored.desired_request() {
             Some((name, _)) => (name, format!("/{name}/body")),
@@ -47,9 +48,9 @@ impl HttpProvider {
             true => response.json(),
             false => response.parsed("read")?,
         };
-        // If `ignore_changes` covers the whole body, keep only the top-level fields that the
-        // template declares. The server adds others, such as `id`, which an update must not send
-        // back.
+        // If `ignore_changes` covers the whole body, the server's response becomes the body of
+        // later updates. Drop the top-level fields that the template does not declare, such as
+        // `id`, which an update must not send.
         if let (true, Value::Object(found)) = (request.paths.covers_pointer(&pointer), &mut found) {
             found.retain(|field, _| body.get(field).is_some());
         }

@@ -101,8 +101,8 @@ pub(super) async fn exchange(
     for (name, value) in spec.headers.iter().chain(&action.headers) {
         request = request.header(name, placeholders.expand_text(value));
     }
-    // A background refresh has no fencing token. Omit the header, so that the server does not
-    // reject the token as stale.
+    // A background refresh has the fencing token 0, meaning none. Omit the header in that case,
+    // because the server could reject 0 as an outdated token.
     if let Some(header) = spec
         .fencing_header
         .as_ref()

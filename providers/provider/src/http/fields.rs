@@ -45,9 +45,9 @@ pub(super) fn differences(
     differences
 }
 
-/// Returns whether the remote object `found` already has every change that the template makes, from
-/// the request body `before` to `after`. Returns `false` if a changed field cannot be checked
-/// because the server does not return that field.
+/// The template has changed the request body from `before` to `after`. Returns whether the remote
+/// object `found` already has all of these changes. A changed field that the server does not return
+/// cannot be confirmed, so the result is then `false`.
 pub(super) fn has_changed_as_declared(
     before: &Value,
     after: &Value,
@@ -57,8 +57,9 @@ pub(super) fn has_changed_as_declared(
     let mut is_confirmed = true;
     visit_leaves(after, &mut String::new(), &mut |pointer, wanted| {
         let old = before.pointer(pointer);
-        // The actual value must match the new value and must not match the old value.
-        // `values_match` ignores extra keys, so an unchanged value could match both.
+        // Matching the new value does not prove that the change was made. `values_match` ignores
+        // extra keys, so an unchanged value could match too. Also require that the old value no
+        // longer matches.
         let is_new = |actual: &Value| {
             values_match(wanted, actual) && !old.is_some_and(|old| values_match(old, actual))
         };
@@ -71,9 +72,12 @@ pub(super) fn has_changed_as_declared(
     is_confirmed
 }
 
-/// Builds a request body from the current state of the remote object, `found`. Two kinds of
-/// declared values are kept: placeholders, and fields that the server has never returned, such as
-/// passwords. Returns `None` if the server has removed the value at `pointer`.
+/// Returns the request body `declared`, updated with the actual values of the remote object
+/// `found`.
+///
+/// Placeholders such as `{instance}` keep their declared value. So do fields that the server has
+/// never returned, such as passwords. `pointer` is the JSON pointer of `declared` within the whole
+/// body. Returns `None` if the server has removed that value.
 pub(super) fn current_body(
     declared: &Value,
     found: Option<&Value>,
@@ -103,11 +107,11 @@ pub(super) fn current_body(
     }
 }
 
-/// Returns whether `accept` approves all ownership tags in the remote object `found`, or `None` if
-/// the object has no tag.
+/// Checks the ownership tags of the remote object `found`. A tag is a field for which the request
+/// body `sent` has an `{instance}` or `{key}` placeholder.
 ///
-/// The request body `sent` shows where the tags are: at each `{instance}` or `{key}` placeholder.
-/// `accept` receives the placeholder and the value at the same position in `found`.
+/// Calls `accept(placeholder, actual value)` for each tag, and returns whether all were accepted.
+/// Returns `None` if the object has no tag.
 pub(super) fn check_tags(
     sent: &Value,
     found: &Value,

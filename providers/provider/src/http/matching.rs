@@ -10,9 +10,11 @@ use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
 
 impl HttpSpec {
-    /// Returns the declared body before and after a template change, for comparison with the remote
-    /// object. Returns `None` if the resource has no `read` request, or if the URL or any other
-    /// part of the create request has changed too.
+    /// Returns the declared bodies of `previous` and `self`, so that the caller can check whether
+    /// the remote object already has the change.
+    ///
+    /// Returns `None` if that check is impossible: the resource has no `read` request, or the URL
+    /// or another part of the create request has changed too.
     fn body_change<'a>(&'a self, previous: &'a Self) -> Option<(&'a Value, &'a Value)> {
         let is_comparable = self.read.is_some()
             && self.url == previous.url
@@ -20,9 +22,9 @@ impl HttpSpec {
         (previous.desired().zip(self.desired())).filter(|_| is_comparable)
     }
 
-    /// Returns the create request for comparing its settings, such as method and path, between two
-    /// specs. The body is omitted if it describes the object's desired state, which is compared
-    /// separately.
+    /// Returns a copy of the create request, for checking whether settings such as its method or
+    /// path have changed. If its body describes the object's desired state, the copy has no body,
+    /// because that state is compared separately.
     fn create_settings(&self) -> Option<RequestSpec> {
         let mut create = self.create.clone()?;
         if matches!(self.desired_request(), Some(("create", _))) {
@@ -31,7 +33,8 @@ impl HttpSpec {
         Some(create)
     }
 
-    /// Returns whether the object `found` already reflects the whole change from `previous`.
+    /// Returns whether the remote object `found` already has all the changes by which this spec
+    /// differs from the `previous` spec.
     pub(super) fn is_change_present(&self, previous: &Self, found: &Value) -> bool {
         self.body_change(previous).is_some_and(|(before, after)| {
             has_changed_as_declared(before, after, found, &previous.seen_fields)
@@ -40,8 +43,9 @@ impl HttpSpec {
 }
 
 impl HttpProvider {
-    /// Reads the object, and returns whether the object already reflects the change from
-    /// `previous` to `spec`.
+    /// Returns whether a template change was already made to the remote object, for example by
+    /// hand. `previous` and `spec` are the properties before and after the change. Reads the object
+    /// to find out.
     pub(super) async fn has_change(
         &self,
         ctx: &CallContext,
@@ -58,8 +62,9 @@ impl HttpProvider {
             Ok(response) => response.failure("read"),
             Err(failure) => failure,
         };
-        // After a permanent failure, such as a missing object, let the replacement proceed. Return
-        // any other failure, so that a temporary outage does not cause a replacement.
+        // The read failed, and returning `false` would make the caller replace the object. That is
+        // right after a permanent failure, such as a missing object. Propagate other failures, so
+        // that a temporary outage does not cause a replacement.
         match failure.class {
             FailureClass::Permanent => Ok(false),
             _ => Err(without_effect(failure)),

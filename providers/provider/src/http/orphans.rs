@@ -13,8 +13,9 @@ use crate::failure::Failure;
 use crate::request::{ObjectState, Values};
 
 impl HttpSpec {
-    /// Returns a request that can find the object without knowing its ownership tag, such as a read
-    /// of the URL that `create` writes to. Returns `None` if the resource has no such request.
+    /// Returns an HTTP request that finds the resource's object regardless of which instance
+    /// created it. An example is a read of the URL that `create` writes to. Returns `None` if the
+    /// resource has no such request.
     fn untagged_finder(&self) -> Option<Finder> {
         let by_url = || self.overwrite_finder(self.create.as_ref()?);
         let finder = self.finder().filter(|finder| !finder.by_tag);
@@ -43,9 +44,8 @@ impl HttpSpec {
     }
 }
 
-/// Explains why adoption could create a duplicate for these properties, because
-/// [`HttpProvider::orphan`] may not find the existing object. Returns `None` if no such risk
-/// exists.
+/// Returns the reason why [`HttpProvider::orphan`] might overlook an existing object with these
+/// properties. Adoption would then create a duplicate. Returns `None` if the search is reliable.
 pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
     // Substitute a dummy URL so that parsing succeeds. The real URL may not be known yet, and does
     // not affect the result.
@@ -74,12 +74,13 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
 }
 
 impl HttpProvider {
-    /// Finds an existing object for the resource to adopt. That is the object at the resource's
-    /// URL, or the only listed object that matches the declared body. Listed objects that differ
-    /// are ignored, because their owner is unknown.
+    /// Finds an existing object that the resource can adopt instead of creating a new object.
     ///
-    /// An object with this instance's own ownership tag takes precedence. Such an object exists if
-    /// the cluster was restored to a state from before the create.
+    /// The first choice is an object with this instance's ownership tag. Such an object exists if
+    /// the cluster was restored from a backup that predates the create.
+    ///
+    /// The second choice is the object at the resource's URL, or the only listed object that
+    /// matches the declared body. Other listed objects are ignored, because their owner is unknown.
     pub(super) async fn orphan(
         &self,
         ctx: &CallContext,
@@ -114,12 +115,14 @@ impl HttpProvider {
         Ok(found.pop())
     }
 
-    /// If this cluster was restored from another cluster's state, finds the object that the
-    /// original cluster created for this resource. Lists objects without the ownership tag filter.
-    /// Succeeds if exactly one has the original cluster's tag and matches the declared body.
+    /// In a cluster that was restored from a backup, finds the object that the original cluster
+    /// created for this resource.
     ///
-    /// The template does not guarantee that an unfiltered listing works, so a failure is treated as
-    /// "not found". Previews warn about that case.
+    /// Runs the `find` request without its ownership filter. Exactly one result must have the
+    /// original cluster's tag and match the declared body.
+    ///
+    /// The server may not support the unfiltered request, so a failure counts as "not found".
+    /// Previews warn about this risk.
     async fn tagged_by_predecessor(&self, ctx: &CallContext, spec: &HttpSpec) -> Option<Candidate> {
         let finder = spec.unfiltered_finder().filter(|_| ctx.has_predecessor())?;
         let mut found = self.search(ctx, spec, &finder).await.ok()?;
@@ -127,8 +130,9 @@ impl HttpProvider {
         found.pop().filter(|_| found.is_empty())
     }
 
-    /// Imports an object for a resource that has no `read` request. Locates the object with
-    /// `orphan`, the search used for adoption, and fails unless the result has `physical_id`.
+    /// Imports the object `physical_id` for a resource that has no `read` request, and so cannot
+    /// fetch the object by id. Runs the same search as adoption (`orphan`), and fails unless the
+    /// search finds that id.
     pub(super) async fn import_by_search(
         &self,
         ctx: &CallContext,

@@ -18,13 +18,17 @@ use crate::request::Applied;
 /// Stores a `PendingCreate` per instance on the host until the outcome of the create is known.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "http" };
 
-/// The data needed to probe or resend a create whose outcome is not known yet.
+/// Saved on the host before a create request is sent. If the response is lost, this data is needed
+/// to find the new object or to resend the request.
 #[derive(Debug, Default, Serialize, Deserialize)]
 struct PendingCreate {
-    /// The ids of the objects that existed before the create. `None` if no search was made.
+    /// The ids that a search returned just before the create request was sent. The create cannot
+    /// have produced these objects. `None` if no search was made.
     ids: Option<Vec<String>>,
-    /// The idempotency key and fencing token of the first create attempt. Set only if the body
-    /// contains `{token}`, so that retries can reuse the token and send an identical body.
+    /// The idempotency key and fencing token of the first create attempt.
+    ///
+    /// Set only if the request body contains the `{token}` placeholder. Each retry gets a new
+    /// token, but must send the same body, so retries use this token instead.
     first: Option<(String, u64)>,
 }
 
@@ -50,8 +54,8 @@ pub(super) struct Finder {
     pub(super) action: RequestSpec,
     /// `true` for a `find` request, which may return a list. `false` for a read of a known URL.
     pub(super) lists: bool,
-    /// Whether the request filters by the ownership tag, so that every result belongs to this
-    /// instance.
+    /// Whether the request contains `{instance}` or `{key}`, and thus asks the server only for
+    /// objects that belong to this resource instance.
     pub(super) by_tag: bool,
 }
 
@@ -60,8 +64,8 @@ pub(super) fn contains_tag_placeholder(text: &str) -> bool {
 }
 
 impl HttpSpec {
-    /// Returns the request that finds the object of a lost create, if the resource has a suitable
-    /// request.
+    /// Returns an HTTP request that can locate the object if the response to its create was lost.
+    /// Prefers the template's `find` request. Returns `None` if no configured request is suitable.
     pub(super) fn finder(&self) -> Option<Finder> {
         if let Some(find) = &self.find {
             let headers = self.headers.iter().chain(&find.headers);
@@ -236,7 +240,8 @@ pub(super) fn with_original_token(
     })
 }
 
-/// Clears the `PendingCreate` record once the outcome of the request is known.
+/// Cleans up the record that was saved on this host before a create request. If `result` leaves the
+/// outcome unknown, the record is kept, because recovery needs it.
 pub(super) fn clear_pending_create<T>(ctx: &CallContext, result: &Result<T, Failure>) {
     let effect = result.as_ref().err().map(|failure| &failure.verdict);
     if effect == Some(&FailureEffect::Unknown) {
@@ -248,9 +253,9 @@ pub(super) fn clear_pending_create<T>(ctx: &CallContext, result: &Result<T, Fail
         return;
     };
     match pending.and_then(|pending| pending.first) {
-        // After a failure, keep the first attempt's fencing token, so that a retry sends an
-        // identical body. A server may remember the idempotency key even of a rejected request, and
-        // refuse a different body for that key.
+        // The create failed and may be retried with the same idempotency key. A server may remember
+        // that key and reject a different body. The body contains the fencing token, so keep the
+        // first attempt's token for the retry.
         Some(first) if effect.is_some() => {
             let pending = PendingCreate {
                 ids: None,

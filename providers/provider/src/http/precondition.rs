@@ -37,9 +37,10 @@ impl HttpSpec {
 }
 
 impl HttpProvider {
-    /// Handles a 412 response to a create, which means that the object already exists. If the
-    /// object has this instance's ownership tag and the declared values, an earlier attempt created
-    /// it, and the create counts as successful.
+    /// Handles status 412 in response to a create, which means that the object already exists.
+    ///
+    /// An earlier attempt of this create may have produced the object. The create therefore
+    /// succeeds if the object has this instance's ownership tag and the declared values.
     pub(super) async fn after_failed_precondition(
         &self,
         ctx: &CallContext,

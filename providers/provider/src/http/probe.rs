@@ -1,8 +1,8 @@
-//! Finds the object of a lost create: by ownership tag, by URL, or by resending the create with the
-//! same idempotency key.
+//! Finds out whether a create request whose response was lost has created an object. Searches by
+//! ownership tag or URL, or resends the request with the same idempotency key.
 //!
-//! An object is reported as absent only if the server confirms the absence. Inconclusive cases are
-//! left to the operator.
+//! An object is reported as absent only if the server confirms the absence. The operator must
+//! decide inconclusive cases.
 
 use serde_json::Value;
 
@@ -14,9 +14,9 @@ use crate::call::CallContext;
 use crate::failure::Failure;
 use crate::request::{ActionKind, Found, ObjectState};
 
-/// The result of probing for the object of a lost create.
+/// The result of checking whether an interrupted create request produced an object.
 pub(super) enum LostCreateOutcome {
-    /// The create had no effect.
+    /// The interrupted create request did not create an object.
     Absent,
     /// The object exists and has this id.
     Known(String),
@@ -25,7 +25,8 @@ pub(super) enum LostCreateOutcome {
 }
 
 impl HttpProvider {
-    /// Finds the object created by a lost call. `lost` is the action of that call, if known.
+    /// Searches for the resource's object when its id is unknown, because an earlier call was
+    /// interrupted. `lost` is the action that the interrupted call was performing, if known.
     pub(super) async fn find(
         &self,
         ctx: &CallContext,
@@ -42,9 +43,9 @@ impl HttpProvider {
                 return match ours.len() {
                     0 => Ok(LostCreateOutcome::Absent),
                     1 => Ok(LostCreateOutcome::Known(ours.remove(0).id)),
-                    // A create produces at most one object, so the server may have ignored the
-                    // ownership tag filter. Fail, because claiming or deleting any of the results
-                    // would be unsafe.
+                    // Several objects appear to be ours, but a create produces only one. The server
+                    // may have ignored the search filter. Fail, because claiming or deleting any of
+                    // these objects would be unsafe.
                     count => {
                         let message =
                             format!("`find` returned {count} objects; expected at most one");
@@ -54,8 +55,9 @@ impl HttpProvider {
             }
         }
         let by_key = spec.idempotency_header.is_some() && lost == Some(ActionKind::Create);
-        // Resend the create with the same idempotency key, unless the create is a PUT and the
-        // search above found an object of unknown owner. The PUT could overwrite that object.
+        // Learn the outcome by resending the create with the same idempotency key. If `finder` is
+        // set, the search above found an object whose owner is unknown. Do not resend a PUT in that
+        // case, because it could overwrite that object.
         if by_key && (finder.is_none() || create.method != "PUT") {
             return self.resend_create(ctx, spec, create).await;
         }
@@ -131,8 +133,9 @@ impl HttpProvider {
                 // The URL to which creates are sent does not exist, so the object cannot exist
                 // either.
                 404 | 410 => Ok(LostCreateOutcome::Absent),
-                // Ambiguous: the server may have rejected the first request too, or may have
-                // created the object and now rejects the reused key or the duplicate name.
+                // This rejection does not reveal the outcome of the first request. That request may
+                // have been rejected too. Or it may have created the object, and the server now
+                // objects to the reused idempotency key or the duplicate name.
                 400 | 412 | 422 => Err(Failure::cannot_tell(format!(
                     "{}\nThe first request may have created the object; run `anneal resource \
                      resolve` to specify whether it exists",

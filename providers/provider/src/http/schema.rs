@@ -154,7 +154,8 @@ pub(super) fn schema() -> TypeSchema {
     schema.any_attribute = true;
     schema.read_only = ReadOnly::WithoutProperty("create".to_owned());
     schema.may_share_name = true;
-    // `cancels_safely` stays false: the server may have partially processed a cancelled request.
+    // Do not set `schema.cancels_safely`. The server may already have partly processed a request by
+    // the time it is cancelled.
     let any =
         |names: &[&str]| When::WithAnyProperty(names.iter().map(ToString::to_string).collect());
     schema.capabilities = Capabilities {

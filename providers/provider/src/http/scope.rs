@@ -1,5 +1,5 @@
-//! Determines the scope in which the id of an `Anneal::Http` object is unique: the URL that
-//! addresses the object, and the account that the headers select.
+//! Decides when two `Anneal::Http` resources with the same id refer to the same object. That
+//! depends on the object's URL, and on the request headers, which may select an account.
 
 use reqwest::Url;
 use serde_json::json;
@@ -8,7 +8,8 @@ use super::ownership::contains_tag_placeholder;
 use super::spec::{HttpSpec, RequestSpec};
 use crate::identity::IdScope;
 
-/// Headers that only affect the transport, and therefore never select an account.
+/// Request headers that are ignored when deciding whether two resources use the same API account.
+/// These headers only affect the transport, and never identify the caller.
 const TRANSPORT_HEADERS: [&str; 4] = ["accept", "accept-encoding", "content-type", "user-agent"];
 
 impl HttpSpec {
@@ -30,9 +31,9 @@ impl HttpSpec {
         };
         let location = match action.body.as_ref().filter(|_| !self.is_addressed_by_url()) {
             Some(body) if contains_tag_placeholder(&body.to_string()) => return IdScope::Instance,
-            // The URL alone does not identify the object, so make the request body part of the id's
-            // scope. An RPC-style API serves all collections at the same URL, and the body selects
-            // the collection.
+            // An RPC-style API serves all collections at one URL, and the request body selects the
+            // collection. Include the body in the location, so that equal ids in different
+            // collections do not conflict.
             Some(body) => json!([location, body]).to_string(),
             None => location,
         };
@@ -41,9 +42,9 @@ impl HttpSpec {
             .filter(|(name, _)| !TRANSPORT_HEADERS.contains(&name.as_str()))
             .collect();
         headers.sort();
-        // Equal ids normally conflict only if the credentials (`account`) are equal too. With
-        // `adopt`, resources with different credentials may claim the same object, so leave
-        // `account` empty, which matches any credentials.
+        // Resources with different credentials normally see different objects, so their ids cannot
+        // conflict. With `adopt`, however, they might claim the same object. An empty `account`
+        // makes equal ids conflict regardless of the credentials.
         let account = match self.adopt || (headers.is_empty() && user.is_empty()) {
             true => String::new(),
             false => json!([user, headers]).to_string(),
@@ -56,9 +57,11 @@ impl HttpSpec {
         self.needs_id() || self.create.as_ref().is_some_and(|it| it.method == "PUT")
     }
 
-    /// Picks the configured request whose URL or body best identifies the remote object, preferring
-    /// a request that uses `{id}`. Returns `None` if the resource only reads or only sends a POST.
-    /// Such a resource owns no object that a later request could modify.
+    /// Returns the configured request that best shows which remote object this resource manages. A
+    /// request that uses `{id}` is preferred.
+    ///
+    /// Returns `None` for a resource that only reads, or only sends a POST. Such a resource never
+    /// modifies an existing object.
     fn addressing_action(&self) -> Option<&RequestSpec> {
         let create = self.create.as_ref()?;
         let later = || {

@@ -41,13 +41,15 @@ pub(super) struct HttpSpec {
     /// Additional CA certificates, as a file path or inline PEM data.
     #[serde(default)]
     pub(super) ca_file: Option<String>,
-    /// Digests of the last applied properties. `None` if the object may not match them.
+    /// Digests of the last applied properties, used to detect template changes. `None` if the
+    /// remote object is not known to have those properties.
     pub(super) made_of: Option<PropertyDigests>,
     /// The declared body fields that the server returned after the last write. If such a field
     /// disappears, the object has drifted.
     pub(super) seen_fields: Vec<String>,
-    /// The request body of an interrupted create, with null for each value that is no longer known.
-    /// Never sent. The body only shows which field of the remote object holds the ownership tag.
+    /// Shows which field of the remote object holds the ownership tag, when recovering from an
+    /// interrupted create. This is that create's request body, with null for values that are no
+    /// longer known. Never sent to the server.
     #[serde(skip)]
     pub(super) partial_body: Option<Value>,
 }
@@ -143,9 +145,10 @@ impl HttpSpec {
         }
     }
 
-    /// Returns the request whose `body` describes the object's desired state, along with its name,
-    /// `update` or `create`. The body of `update` takes precedence, then the resource's top-level
-    /// `body`, then the body of `create`. Returns `None` if neither request supplies the state.
+    /// Returns the name and spec of the request whose body describes the object's desired state.
+    ///
+    /// That is `update` if it has a body. Otherwise it is `create`, unless the resource has a
+    /// top-level `body`. Returns `None` if neither request qualifies.
     pub(super) fn desired_request(&self) -> Option<(&'static str, &RequestSpec)> {
         let update = self.update.as_ref().map(|request| ("update", request));
         let create = self.create.as_ref().filter(|_| self.body.is_none());

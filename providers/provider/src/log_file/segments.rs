@@ -84,8 +84,9 @@ pub(super) fn seal_line(path: &Path, writer: &Writer, printed: &[u8]) -> Vec<u8>
     [SEALED_PREFIX, sealed.as_bytes(), b"\n"].concat()
 }
 
-/// Returns the last two path components, which identify the instance. Encryption is bound to this
-/// value, so a line copied to another log cannot be decrypted.
+/// Returns the associated data for encrypting a log's lines: the last two components of `path`,
+/// which identify the resource instance. A line that is copied to another log thus fails to
+/// decrypt.
 fn sealing_context(path: &Path) -> &[u8] {
     let whole = path.as_os_str().as_encoded_bytes();
     let mut slashes = whole

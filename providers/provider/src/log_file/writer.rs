@@ -143,8 +143,11 @@ pub(super) fn seal_plaintext(path: &Path, writer: &Writer) -> io::Result<()> {
     })
 }
 
-/// Rewrites a log in place, so that writers with an open handle keep appending to the same file.
-/// `new` returns the number of plaintext bytes discarded and the new content.
+/// Replaces the content of a log. The file is modified in place, so that writers can keep using
+/// their open handles.
+///
+/// The callback `new` receives the old content, and returns `(plaintext bytes discarded, new
+/// content)`.
 fn rewrite(path: &Path, new: impl FnOnce(&[u8]) -> (u64, Vec<u8>)) -> io::Result<()> {
     let mut held = DiscardedBytes::lock(path, FlockOperation::LockExclusive)?;
     let mut file = OpenOptions::new().read(true).append(true).open(path)?;

@@ -44,8 +44,8 @@ enum BaselineResult {
     Yes,
 }
 
-/// The evidence that a successful health check shows the supervised process to be healthy, and was
-/// not merely answered by an unrelated process on the same port.
+/// Why a successful health check was accepted as proof that the supervised process is healthy.
+/// Success alone is not proof, because an unrelated process may be answering on the same port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum HealthEvidence {
     Listens(ListeningSocket),
@@ -53,8 +53,10 @@ enum HealthEvidence {
 }
 
 impl HealthHistory {
-    /// Creates a history for a process that is already running. Unlike `with_baseline`, this
-    /// function cannot test whether the health check passed before the process started.
+    /// Creates an empty history for a process that is already running.
+    ///
+    /// `with_baseline` runs the health check before the process starts, to detect another listener.
+    /// That is no longer possible here, so the history assumes that the check would have failed.
     pub(super) fn new(health: &HealthCheck) -> Self {
         Self {
             probe: health.probe.clone(),
@@ -64,8 +66,9 @@ impl HealthHistory {
         }
     }
 
-    /// Creates a history by running the check before the process starts. If this baseline check
-    /// succeeds, another process must have responded.
+    /// Creates a history that starts with a health check made before the process is launched. If
+    /// that check succeeds, an unrelated process is responding, and later successes may be
+    /// misleading.
     pub(super) async fn with_baseline(
         companion: &Companion,
         ctx: &CallContext,
@@ -96,9 +99,8 @@ impl HealthHistory {
         self.failed_check = true;
     }
 
-    /// Returns `true` if an earlier successful health check was attributed to this process. If the
-    /// evidence was that the process owned the listening socket, the process must still have that
-    /// socket open.
+    /// Returns `true` if this process is known to have passed a health check. If the process passed
+    /// by listening on the checked port, the result is `true` only while that socket stays open.
     pub(super) fn has_passed(&self) -> bool {
         match &self.passed {
             None => false,

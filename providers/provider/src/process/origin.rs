@@ -1,8 +1,8 @@
-//! Records the namespace that started a process supervisor, and the user that runs the process.
+//! Records which namespace started a supervised process, and as which Unix user.
 //!
-//! Both must be stored. The namespace's policy may name another user while the supervisor is still
-//! running. Stacks in different namespaces can also have the same name, so matching stack and
-//! resource names do not prove that a process belongs to the caller.
+//! The user is stored because the namespace may switch to another user while the process runs. The
+//! namespace is stored because stack and resource names are not unique across namespaces, and so do
+//! not prove who owns a process.
 
 use serde::{Deserialize, Serialize};
 
@@ -27,9 +27,10 @@ impl ProcessOrigin {
         }
     }
 
-    /// Returns whether the current call's namespace may import a process with this origin.
-    /// Importing stops the process and starts a replacement, so a namespace with a policy may
-    /// import only the processes that it started.
+    /// Returns whether the current namespace may import this process.
+    ///
+    /// An import stops the process and starts a new process in its place. A namespace that a policy
+    /// restricts may therefore import only processes that it started itself.
     pub(super) fn may_be_imported(&self) -> bool {
         let sandbox = Sandbox::current();
         !sandbox.has_policy() || self.namespace.as_deref() == sandbox.namespace()

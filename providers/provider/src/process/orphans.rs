@@ -10,7 +10,8 @@ use crate::failure::Failure;
 use crate::name::physical_name;
 use crate::process_id::tagged_processes;
 
-/// A running process that another cluster started.
+/// A process that is still running on this host, but was started by another cluster whose state is
+/// lost. The current cluster can adopt such a process.
 pub(super) struct OrphanProcess {
     pub(super) record: ProcessRecord,
     pub(super) terms: SupervisionSettings,
@@ -36,8 +37,10 @@ impl OrphanProcess {
     }
 }
 
-/// Returns all running processes that a lost cluster started for the calling resource, and that the
-/// caller's namespace may import.
+/// Returns the running processes on this host that the current resource could adopt.
+///
+/// A process qualifies if another cluster started it under the same stack and resource names. The
+/// current namespace must also be allowed to import the process.
 fn find_all(ctx: &CallContext) -> Vec<OrphanProcess> {
     let own = ProcessRecord::of(ctx);
     let Some(Ok(records)) = own.dir.parent().map(fs::read_dir) else {
@@ -75,7 +78,8 @@ pub(super) fn find(ctx: &CallContext) -> Result<Option<String>, Failure> {
     Ok(found.first().map(|found| found.physical_id(ctx)))
 }
 
-/// Returns the running orphan with this physical id.
+/// Returns the running process with this physical id that another cluster has left on this host.
+/// Fails if no such process exists.
 pub(super) fn find_by_id(ctx: &CallContext, physical_id: &str) -> Result<OrphanProcess, Failure> {
     let mut candidates = find_all(ctx).into_iter();
     let found = candidates.find(|candidates| candidates.physical_id(ctx) == physical_id);

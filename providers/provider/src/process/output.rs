@@ -26,8 +26,9 @@ pub(super) fn read_logs(ctx: &CallContext, request: LogsRequest<'_>) -> io::Resu
     let mut records = vec![own];
     if !is_after(&records[0]) {
         let before = previous_record(ctx, &records[0]);
-        // Include the previous process's log on the first request, which has no cursor, and for as
-        // long as the client's cursor points into that log.
+        // The output starts with the log of the resource's previous process. Include that log
+        // unless the client has already read past it: that is, if the request has no cursor or the
+        // cursor points into that log.
         if let Some(before) = before.filter(|before| after.is_none() || is_after(before)) {
             records.insert(0, before);
         }
@@ -81,8 +82,10 @@ fn log_name(record: &ProcessRecord) -> String {
     name.to_string_lossy().into_owned()
 }
 
-/// Reads a chunk of a process's log and appends a status line if the status has changed. Returns
-/// the chunk and the digest of the last status line returned.
+/// Reads a chunk of a process's log, followed by a line that describes the process's status.
+///
+/// `status_digest` identifies the last status line that the client has received, and an unchanged
+/// line is not repeated. Returns the chunk and the digest to pass next time.
 fn read_with_status(
     record: &ProcessRecord,
     after: Option<u64>,
@@ -122,8 +125,8 @@ fn read_with_status(
     Ok(Some((part, now)))
 }
 
-/// Returns the record of the resource's previous process: the most recently started of the exited
-/// processes that belong to its other instances.
+/// Returns the record of the process that this resource ran before it was last replaced. If several
+/// earlier processes have exited, picks the process that started last.
 fn previous_record(ctx: &CallContext, own: &ProcessRecord) -> Option<ProcessRecord> {
     let key = ResourceKey {
         cluster: cluster_of(&ctx.instance_id).to_owned(),
@@ -156,7 +159,8 @@ pub(super) struct ResourceKey {
 }
 
 impl ResourceKey {
-    /// Returns `true` if the stack and resource names match `ctx`, ignoring the cluster.
+    /// Returns `true` if this key has the same stack and resource names as the current call. The
+    /// cluster and the namespace are not compared.
     pub(super) fn is_same_resource(&self, ctx: &CallContext) -> bool {
         (self.stack.as_deref(), self.resource.as_deref())
             == (Some(&*ctx.stack), Some(&*ctx.resource))

@@ -149,8 +149,8 @@ impl ProcessRecord {
         Self { dir, seals }
     }
 
-    /// Returns the record in `dir` without keys. Encrypted files cannot be read through this
-    /// handle.
+    /// Returns a handle to the process record in `dir`. The handle has no decryption keys, so it
+    /// can read only the record's unencrypted files.
     pub(super) fn at(dir: PathBuf) -> Self {
         Self::sealed(dir, &Seals::default())
     }
@@ -219,9 +219,9 @@ impl ProcessRecord {
     /// Returns `true` if the running supervisor is from an earlier release and needs an unencrypted
     /// `order.json`.
     pub(super) fn has_legacy_supervisor(&self) -> io::Result<bool> {
-        // Supervisors from earlier releases never set `keeps_order` in their state file. That alone
-        // is not proof, because a current supervisor may not have written its state yet. So also
-        // require an unencrypted configuration file, which an old supervisor always has.
+        // An old supervisor has two traits: `keeps_order` is unset in its state file, and its
+        // configuration file is unencrypted. Check both, because `keeps_order` is also unset while
+        // a current supervisor is still starting.
         Ok(self.is_supervised()?
             && !self.state().keeps_order
             && !self.file(CONFIG_FILE).is_sealed())

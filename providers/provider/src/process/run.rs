@@ -173,9 +173,9 @@ pub(super) async fn await_health(
                             started.elapsed() + FOREIGN_LISTENER_INTERVAL >= limit;
                         match history.accept_success(from, timeout_elapsed) {
                             Ok(()) if started.elapsed() >= MIN_UPTIME => {
-                                // Record that the response was attributed to this process. A failed
-                                // write is harmless: the next health check then identifies the
-                                // listener again.
+                                // Remember that the health check response was accepted for this
+                                // process. Ignore a write error, which only makes the next health
+                                // check identify the listener again.
                                 let _ = record.write_health_history(history);
                                 return Ok(Ok(state));
                             }
@@ -245,9 +245,9 @@ pub(super) async fn restart(
         || sandbox.namespace().is_some()
         || record.origin().namespace.is_some();
     if is_outdated && supervisor.is_some_and(ProcessId::is_alive) {
-        // Start a new supervisor instead of signalling the running one, which keeps the settings
-        // that it was started with. The new supervisor uses the namespace's current user and
-        // secrets, and allows the configuration and the log to be encrypted.
+        // A running supervisor keeps the settings that it started with, so asking it to restart the
+        // process is not enough. Replace the supervisor. The new supervisor uses the namespace's
+        // current user and secrets, and supports an encrypted configuration and log.
         stop(ctx, record, spec.order.stop_timeout).await?;
         return start(companion, ctx, record, spec).await;
     }

@@ -83,8 +83,9 @@ fn launch(arguments: &[OsString]) -> io::Result<()> {
         .spawn()?;
     let until = Instant::now() + LAUNCH_TIMEOUT;
     while !record.is_supervised()? {
-        // The supervisor may have started and finished already. In that case its state file records
-        // why, and the launch counts as successful.
+        // The supervisor has not been seen holding its lock, but may have started and finished
+        // between two polls. Its state file then has `over` set, and the launch counts as
+        // successful.
         if supervisor.try_wait()?.is_some() || Instant::now() >= until {
             return if record.state().over {
                 Ok(())
@@ -125,8 +126,9 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
     match ended {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) => {
-            // The waiting engine reads the error from the state file. If this write fails, the
-            // engine still detects the exit, because the lock is released.
+            // Write the error to the state file, where the engine that started this supervisor
+            // looks for it. If the write fails, the engine still notices the exit, because the
+            // supervisor's lock is released.
             let _ = record.write_state(&SupervisorState {
                 ended: Some(error.to_string()),
                 over: true,
@@ -142,9 +144,9 @@ pub(crate) fn supervise_main(arguments: &[OsString]) -> ExitCode {
 fn read_input(record: &ProcessRecord) -> io::Result<SupervisorInput> {
     let mut start = Vec::new();
     io::stdin().read_to_end(&mut start)?;
-    // If stdin is empty, use the configuration on disk, unless the process belongs to a sandboxed
-    // namespace. That configuration does not name the namespace's user, so the process would
-    // wrongly run as the member's user.
+    // If stdin is empty, fall back to the configuration on disk. Never do so for a sandboxed
+    // namespace. The file does not say which Unix user to switch to, so the process would run as
+    // Anneal's own user.
     if start.is_empty() && record.origin().namespace.is_none() {
         let config = record.config()?;
         let config =
@@ -183,8 +185,9 @@ async fn supervise(
         seals_output: log_key.is_some(),
         ..SupervisorState::default()
     };
-    // The first start is performed on behalf of the engine, so it must happen before the lease
-    // expires. Later restarts are part of the resource's normal behaviour and need no lease.
+    // The first start of the process is part of the engine's call, and is allowed only until the
+    // engine's lease expires. Restarts are the supervisor's own job, so the loop lifts this
+    // deadline.
     let mut start_until = lease_end;
     let mut wait = RESTART_WAIT_MIN;
     // Reread the settings on each use, because an update may change them while the process runs.

@@ -23,11 +23,11 @@ use super::record::{PROCESSES_DIR, ProcessRecord};
 use crate::call::ChangeListener;
 use crate::process_id::ProcessId;
 
-/// Delay between a file event and the check, because a killed process closes its files shortly
-/// before exiting.
+/// How long to wait after an inotify event before checking whether the process has exited. A killed
+/// process closes its files, which triggers the event, slightly before it is gone.
 const EVENT_DELAY: Duration = Duration::from_millis(20);
-/// Delay before rechecking a process that appeared to be running, because exiting can take longer
-/// on a busy machine.
+/// How long to wait before checking again whether a process has exited. On a busy machine, a
+/// process that is exiting can still appear to be running at the first check.
 const RECHECK_DELAY: Duration = Duration::from_millis(500);
 /// Number of records to check before yielding to other tasks.
 const RECORDS_PER_YIELD: usize = 64;

@@ -21,8 +21,8 @@ const SUBNET: &str = "OS::Neutron::Subnet";
 const SNAPSHOT_TYPES: [&str; 2] = ["OS::Cinder::Backup", "OS::Nova::ServerImage"];
 const NO_DRIFT: [&str; 0] = [];
 
-/// Asserts that each write contains only the ownership tag, and that at most one write was sent
-/// besides those to a server's implicit ports.
+/// Asserts that an import changed only ownership tags. Allows at most one write request for the
+/// object itself. Importing a server may also tag the ports that were created for the server.
 fn assert_only_tagged(writes: &[String], type_name: &str) {
     let is_own = |write: &&String| type_name != SERVER || !write.contains("/ports/");
     let own = writes.iter().filter(is_own).count();
@@ -275,9 +275,9 @@ async fn an_imported_rule_is_removed_when_it_leaves_the_template() {
     assert_eq!(open_ports(&group).await, BTreeSet::from([80, 443]));
     assert_eq!(group.drift().await, NO_DRIFT);
 
-    // Cause drift by using `original`, the resource that owned the group before the import, to
-    // delete the rule for port 443. First give `original` the current attributes, which contain the
-    // new ownership tag. Otherwise its update would be refused.
+    // Cause drift by deleting the rule for port 443 through `original`, which owned the group
+    // before the import. The provider refuses updates after an unexpected change of the ownership
+    // tag, so first copy the attributes with the new tag to `original`.
     original.made.attributes.clone_from(&group.made.attributes);
     original.declared["rules"] = rules(&[80]);
     original.update().await;

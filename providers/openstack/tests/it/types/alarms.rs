@@ -9,7 +9,8 @@ use crate::support::Resource;
 
 const EVENT: &str = "OS::Aodh::EventAlarm";
 
-/// Returns the lifecycle of an alarm. The alarm is disabled, so that a real Aodh calls no action.
+/// Builds a test case that creates, updates and replaces an alarm. The alarm is disabled, so that a
+/// real Aodh never calls its action URLs.
 fn alarm(type_name: &'static str, rule: Value, changed: Value, expected: Value) -> Lifecycle {
     let common = json!({
         "enabled": false, "description": "first", "alarm_actions": ["http://127.0.0.1:9/a"],

@@ -54,7 +54,9 @@ pub(super) async fn lose_create(
     properties: &Value,
 ) -> bool {
     let method = match service {
-        // A container with a declared name is tagged by a second request.
+        // Drop the response to the request that writes the ownership tag. For a Swift container
+        // with a generated name, that is the initial `PUT`. With a declared name, it is a separate
+        // `POST`.
         "object-store" if properties["name"].is_null() => "PUT",
         _ => "POST",
     };

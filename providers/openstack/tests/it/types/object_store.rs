@@ -151,7 +151,8 @@ async fn handle_imports_only_a_container_that_archives_into_itself() {
         return;
     };
     let (handle, _) = handle(&cloud, &[]).await;
-    // Like a handle's container, this ordinary container has a URL key and is versioned.
+    // Create an ordinary container that resembles the container of a signal handle: both have a
+    // temporary URL key and versioning. Importing this container as a handle must fail.
     let declared = json!({ "name": "documents", "X-Container-Meta": { "Temp-URL-Key": "key" } });
     let documents = Resource::create(&cloud, "documents", CONTAINER, declared).await;
     enable_versioning(fake, &documents.id(), "archive").await;

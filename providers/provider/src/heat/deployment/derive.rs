@@ -83,7 +83,8 @@ pub(super) struct DeploymentSpec {
     /// The config's `id`, `group` and `options`.
     config: Map<String, Value>,
     body: Value,
-    /// The key that marks an input reference in `body`. `None` unless the config is structured.
+    /// For a structured (JSON) config, the key that refers to an input within `body`, such as
+    /// `get_input` in `{"get_input": "name"}`. `None` for other configs.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     input_key: Option<String>,
     inputs: Vec<Value>,
@@ -102,14 +103,17 @@ impl DeploymentSpec {
         let mut body = config.remove("config").unwrap_or_else(|| "".into());
         let is_component = config.get("group").is_some_and(|it| it == "component");
         let component_actions = is_component.then(|| complete_component(&mut body));
-        // For a software component, the actions listed in its configs override the deployment's
-        // `actions` property. The exception is a config with an `id`: such a config comes from the
-        // deployments API, whose client chooses the action.
+        // A software component lists its own actions, such as `CREATE`, and these override the
+        // deployment's `actions` property.
+        //
+        // Do not override if the config has an `id`. Such a config was submitted through the
+        // deployments API, where the client chooses the action.
         let component_actions = component_actions.filter(|_| !config.contains_key("id"));
         let actions = component_actions.unwrap_or_else(|| {
             parse_actions(given(properties, "actions").unwrap_or(&default_actions()))
         });
-        // The agent uses the name as a file name, and the path of a nested resource has slashes.
+        // The server's agent uses the deployment's name as a file name. The generated name of a
+        // nested resource contains slashes, so replace them.
         let default_name = || physical_name(ctx).replace('/', "-");
         let name = optional_text(properties, "name")?.filter(|name| !name.is_empty());
         let input_key = optional_text(properties, "input_key")?;
@@ -245,8 +249,8 @@ fn parse_actions(list: &Value) -> Vec<DeployAction> {
     names.filter_map(DeployAction::parse).collect()
 }
 
-/// Sets `actions` to `CREATE` and `UPDATE` in each entry of a software component's `configs` that
-/// lacks the key, which the server's agent requires. Returns the actions of all entries.
+/// Fills in the default `actions`, `CREATE` and `UPDATE`, for each entry in a software component's
+/// `configs`. The server's agent requires that key. Returns the actions of all entries combined.
 fn complete_component(body: &mut Value) -> Vec<DeployAction> {
     let configs = body.get_mut("configs").and_then(Value::as_array_mut);
     let configs = configs.into_iter().flatten();
@@ -330,9 +334,11 @@ fn take_inputs(config: &mut Map<String, Value>, properties: &Values) -> Vec<Valu
     all
 }
 
-/// Merges the standard `deploy_*` inputs into `inputs`, overwriting existing values except
-/// `deploy_action`. A config built for a specific server may already contain these inputs, with
-/// signal settings for another endpoint.
+/// Adds `standard`, the `deploy_*` inputs that every deployment gets, to `inputs`.
+///
+/// A config that was built for a specific server may already have these inputs, and they may direct
+/// signals to another endpoint. Existing values are therefore overwritten, except for
+/// `deploy_action`.
 fn merge_standard_inputs(mut inputs: Vec<Value>, mut standard: Vec<Value>) -> Vec<Value> {
     let has = |inputs: &[Value], name: &Value| inputs.iter().any(|input| input["name"] == *name);
     standard.retain(|input| input["name"] != ACTION || !has(&inputs, &input["name"]));
@@ -341,15 +347,16 @@ fn merge_standard_inputs(mut inputs: Vec<Value>, mut standard: Vec<Value>) -> Ve
     inputs
 }
 
-/// Returns the standard `deploy_*` inputs. `signals` is `None` if the agent must not signal.
+/// Returns the inputs that every deployment passes to a server's agent, such as `deploy_action`.
+/// `signals` says where and how to report the result, and is `None` if the agent must not report.
 fn standard_inputs(
     ctx: &CallContext,
     action: DeployAction,
     signals: Option<(&str, &str)>,
     (server_name, server): (&str, &Value),
 ) -> Vec<Value> {
-    // In a group, the signal id identifies the server. Server names may contain any character, so
-    // encode them.
+    // A deployment group receives signals from several servers, and tells them apart by the server
+    // name in the signal id. Percent-encode the name, which may contain any character.
     let id = match server_name {
         "" => String::new(),
         name => format!(".{}", utf8_percent_encode(name, NON_ALPHANUMERIC)),

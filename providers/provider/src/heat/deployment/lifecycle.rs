@@ -1,4 +1,5 @@
-//! Runs a deployment for `SUSPEND`, `RESUME` and `DELETE`.
+//! Runs a software deployment's config on its servers when the deployment is suspended, resumed or
+//! deleted.
 
 use std::time::Duration;
 
@@ -12,11 +13,12 @@ use crate::heat::id_of;
 use crate::read_values::from_private;
 use crate::request::{Applied, ContinueDeleteRequest, Prior, Signal, Values};
 
-/// Interval at which a waiting delete checks that its server still exists. Each check costs two log
-/// entries and a read of the server.
+/// While a deployment's delete waits for a signal from a server, Anneal checks at this interval
+/// that the server still exists. Each check costs two Raft log entries and a read of the server.
 const SERVER_CHECK_INTERVAL: Duration = Duration::from_secs(30);
 
-/// Publishes the config for `action` to every server.
+/// Starts the deployment's `action`, such as `SUSPEND`. Builds a config for each server and stores
+/// it in `state`, where the server's agent will fetch it.
 fn start(
     ctx: &CallContext,
     state: &mut DeploymentState,
@@ -44,17 +46,19 @@ fn start(
 /// The arguments for suspending or resuming a deployment during an update.
 pub(super) struct SuspensionRequest<'a> {
     pub(super) is_suspended: bool,
-    /// Whether the server is suspended only after this deployment, so that its agent can still run
-    /// the `SUSPEND` config. If `false`, that config is skipped.
+    /// Whether suspending the server waits for this deployment. If not, the server may be suspended
+    /// before its agent can run the `SUSPEND` config, so that config is skipped.
     pub(super) is_ordered: bool,
-    /// The signals received so far, or `None` if the deployment was not waiting for signals. With
-    /// `None`, an unfinished `SUSPEND` or `RESUME` run starts again.
+    /// The signals that servers have sent to report their results. `None` if this call does not
+    /// continue an earlier wait for signals. An unfinished `SUSPEND` or `RESUME` is then started
+    /// again.
     pub(super) signals: Option<&'a [Signal]>,
     pub(super) is_group: bool,
 }
 
-/// Starts or continues the run that suspends or resumes the deployment. Returns `true` once the
-/// deployment is in the requested state.
+/// Has the deployment's servers run their `SUSPEND` or `RESUME` config, or checks on such a run
+/// that is already in progress. Returns `true` once the deployment is suspended or resumed as
+/// requested.
 pub(super) fn follow_suspension(
     ctx: &CallContext,
     state: &mut DeploymentState,

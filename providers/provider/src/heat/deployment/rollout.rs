@@ -11,7 +11,8 @@ use crate::request::{Signal, Values};
 /// The state of a deployment before an update.
 pub(super) struct PreviousDeployment<'a> {
     pub(super) state: &'a DeploymentState,
-    /// The signals received so far. `None` if the run is not waiting for signals.
+    /// The signals that servers have sent so far to report their results. `None` if the deployment
+    /// was not waiting for any server.
     pub(super) signals: Option<&'a [Signal]>,
     /// The deployment's attributes, including the outputs that its servers reported. `None` unless
     /// the previous deployment completed successfully.
@@ -42,8 +43,9 @@ impl PreviousDeployment<'_> {
     }
 }
 
-/// Publishes a config for each server, except for servers whose config is unchanged. Returns the
-/// attributes if the run is complete, and `None` while signals are outstanding.
+/// Makes a new config available to the agent on each server, skipping servers whose config is
+/// unchanged. Returns the deployment's attributes if all servers have finished, or `None` if some
+/// have yet to report.
 pub(super) fn deploy(
     ctx: &CallContext,
     state: &mut DeploymentState,

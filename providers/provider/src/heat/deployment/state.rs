@@ -24,15 +24,18 @@ const SIGNAL_TOKEN: &str = "signal_token";
 pub(super) struct Run {
     #[serde(rename = "to_do")]
     pub(super) configs: Map<String, Value>,
-    /// For each server, the fencing token of the call that published its config. A signal counts
-    /// only if its `number` is higher. Other signals are responses to an earlier config.
+    /// For each server, the fencing token of the call that published its current config. Signal
+    /// numbers are comparable with fencing tokens. A signal whose `number` is not higher than this
+    /// value belongs to an earlier config, and is ignored.
     pub(super) since: BTreeMap<String, u64>,
     /// The outputs that the config declares.
     pub(super) outputs: Vec<Value>,
 }
 
-/// A run for `SUSPEND`, `RESUME` or `DELETE`. Its result never changes the deployment's attributes,
-/// because that would update or replace the resources that use them.
+/// An execution of a software deployment for `SUSPEND`, `RESUME` or `DELETE`.
+///
+/// The servers' outputs from this execution are not stored as attributes. Changed attributes would
+/// update or replace the resources that depend on the deployment.
 #[derive(Clone, Serialize, Deserialize)]
 pub(super) struct LifecycleRun {
     pub(super) action: DeployAction,
@@ -53,8 +56,9 @@ pub(super) struct DeploymentState {
     /// The configs that were last published to the servers for a `CREATE` or `UPDATE` action.
     #[serde(flatten)]
     pub(super) run: Run,
-    /// The configs published for a `SUSPEND`, `RESUME` or `DELETE` that followed `run`. If set, the
-    /// servers' agents receive these configs instead of those in `run`.
+    /// The configs that the servers must run for a `SUSPEND`, `RESUME` or `DELETE`. While this
+    /// field is set, the servers' agents receive these configs instead of the earlier configs in
+    /// `run`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) lifecycle: Option<LifecycleRun>,
     /// The config that the servers run when the deployment is deleted. Stored in advance, because a
@@ -90,11 +94,11 @@ impl DeploymentState {
         })
     }
 
-    /// Returns the digests of the last applied properties, adjusted for comparison with `declared`.
+    /// Returns the digests of the last applied properties, for comparison with `declared`.
     ///
-    /// In earlier releases, a deployment in a nested template received only the text of its config
-    /// instead of the full config. If the stored digest matches that text, the digest of the full
-    /// config is substituted, so that the upgrade does not count as a change.
+    /// In nested templates, earlier releases set the `config` property to just the config's text.
+    /// The property now holds the full config, which would look like a change. So if the stored
+    /// digest is that of the same text, the result has the digest of the full config instead.
     pub(super) fn applied_for(&self, declared: &Values) -> PropertyDigests {
         let mut applied = self.applied.clone();
         if let Some(text) = given(declared, "config").and_then(config_text) {
@@ -112,7 +116,9 @@ impl DeploymentState {
         (&self.token, &self.signal_url)
     }
 
-    /// Returns the object to report, with the agents' `results` as attributes.
+    /// Builds the deployment's state for the engine to store. Its attributes are `results`, the
+    /// outputs that the servers have reported, plus the configs that the servers' agents should
+    /// fetch.
     pub(super) fn to_object(&self, physical_id: String, results: Values) -> ObjectState {
         let run = self.lifecycle.as_ref().map_or(&self.run, |it| &it.run);
         let configs = run.configs.iter().filter_map(|(name, config)| {
@@ -122,9 +128,9 @@ impl DeploymentState {
         let mut attributes = results;
         attributes.insert(DEPLOYMENTS.to_owned(), Value::Object(configs.collect()));
         attributes.insert(SIGNAL_TOKEN.to_owned(), self.token.clone().into());
-        // For a single-server deployment, whose server is stored under the empty name, expose the
-        // server id as an attribute. The cluster uses the attribute to find deployments that target
-        // a server from another stack.
+        // A single-server deployment stores its server under the empty name. Expose that server's
+        // id as an attribute, so that the cluster can find the deployment even if the server
+        // belongs to another stack.
         if let Some(server) = self.servers.get("") {
             attributes.insert(SERVER_ID.to_owned(), server.clone());
         }
