@@ -41,8 +41,10 @@ pub(crate) struct Location {
     /// Normalized URLs of the object's service. Empty for older records that stored only
     /// [`ObjectRecord::place`].
     endpoints: BTreeSet<String>,
-    /// Whether the Keystone session had the `admin` role when this location was recorded. `None`
-    /// for older records, which stored only the project and region in [`ObjectRecord::place`].
+    /// Whether the object's location was recorded by a session with the `admin` role, which can see
+    /// objects that are hidden from other users.
+    ///
+    /// `None` for records from older releases, which stored only [`ObjectRecord::place`].
     admin: Option<bool>,
     /// Id of the user who owns the object. Only key pairs belong to a user.
     #[serde(skip_serializing_if = "Option::is_none")]

@@ -46,8 +46,9 @@ pub enum IdScope {
 pub struct IdScopeRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// The stored state of the instance. Until a create has succeeded, this state contains only the
-    /// properties.
+    /// The stored state of the instance whose scope is requested. Before its create has succeeded,
+    /// only `properties` is filled in, so the provider must not rely on a physical id or private
+    /// data.
     pub instance: Prior<'a>,
     /// The stack's name.
     pub stack: &'a str,
