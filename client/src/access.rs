@@ -30,12 +30,12 @@ impl Client {
         .await
     }
 
-    /// Sends the current OIDC token to every endpoint. Call this after the token was
-    /// [replaced](crate::SharedToken::replace), so that calls in progress stay open when the
-    /// previous token expires.
+    /// Keeps long-running calls alive after the OIDC token was
+    /// [replaced](crate::SharedToken::replace).
     ///
-    /// Failures are ignored. A member that misses the renewal closes the connection when the
-    /// previous token expires, and the client then retries its calls.
+    /// A member closes a connection when the connection's token expires. This method prevents that
+    /// by sending the new token to every endpoint. Failures are ignored, because the client retries
+    /// its calls if a connection is closed.
     pub async fn renew_open_calls(&self) {
         let calls = self
             .caller

@@ -33,7 +33,8 @@ const MAX_TIMEOUT_DOUBLINGS: u32 = 3;
 /// Initial delay between two rounds over all endpoints. Short, because a leader election takes only
 /// a second or two.
 const INITIAL_BACKOFF: Duration = Duration::from_millis(50);
-/// Maximum delay between rounds, so that the client notices promptly when an outage ends.
+/// Maximum delay between two passes over all endpoints. Kept short, so that the client reconnects
+/// soon after an outage ends.
 const MAX_BACKOFF: Duration = Duration::from_secs(1);
 
 /// Maximum number of redirects to the leader that the client follows during a single pass over its
@@ -47,18 +48,19 @@ type SendRequest<'a> = dyn Fn(Connection) -> BoxFuture<'a, Result<AnyResponse, S
 /// Specifies whether the client limits its wait for a member's response to a request.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum ResponseTimeout<'a> {
-    /// The response is expected immediately, so the attempt timeout applies.
+    /// The member should respond immediately, so the attempt fails if the response takes longer
+    /// than the per-endpoint timeout.
     Bounded,
-    /// The response may take arbitrarily long, so the attempt timeout applies only to a health
-    /// check sent before the request.
+    /// Wait for the response without a time limit. To skip dead members, the client first sends a
+    /// health check, which does have a timeout.
     Unbounded,
     /// Like `Unbounded`, for requests that submit a template. The `CrashGuard` stops the retries if
     /// the request may have crashed a member.
     Guarded(&'a CrashGuard),
 }
 
-/// Specifies whether a request may have changed the cluster even though the client received no
-/// response.
+/// Whether a request has side effects. This matters if the response is lost, because the cluster
+/// may have applied the request anyway.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum SideEffect<'a> {
     /// The request is read-only or idempotent, so a lost response needs no special handling.
@@ -100,13 +102,12 @@ impl Caller {
         })
     }
 
-    /// Retries `send` across all endpoints until a member returns a final response or the deadline
-    /// passes.
+    /// Calls `send` on one endpoint after another, until a member returns a final response or the
+    /// deadline passes.
     ///
-    /// Unless `response_timeout` is `Bounded`, the deadline limits only the search for a member
-    /// that accepts the request. The wait for that member's response is never interrupted and does
-    /// not count towards the deadline. The client therefore still has time to fail over if the
-    /// member dies during a large change.
+    /// With `ResponseTimeout::Bounded`, the deadline covers the whole call. Otherwise, the clock
+    /// stops while a member is processing the request. If that member dies late in a large change,
+    /// the client therefore still has time to try another member.
     pub(crate) async fn call<T, F>(
         &self,
         response_timeout: ResponseTimeout<'_>,
@@ -225,9 +226,11 @@ impl Caller {
         response.map_err(|status| classify_status(&status))
     }
 
-    /// Returns the timeout for the next attempt, which never extends past `deadline`. With several
-    /// endpoints, the timeout is also capped to leave time for the others. The cap grows with each
-    /// `round` over all endpoints.
+    /// Returns how long to wait for a single endpoint.
+    ///
+    /// A sole endpoint gets all the time until `deadline`. With several endpoints, the wait is
+    /// shorter, to leave time for the others. That shorter limit doubles with each pass (`round`)
+    /// over the endpoints, up to a maximum.
     fn attempt_timeout(&self, round: u32, deadline: Instant) -> Duration {
         let remaining = deadline.saturating_duration_since(Instant::now());
         if self.addresses.len() == 1 {

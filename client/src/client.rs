@@ -15,8 +15,8 @@ use crate::{
 /// submissions or waits.
 const DEFAULT_CALL_DEADLINE: Duration = Duration::from_secs(10);
 
-/// Maximum size of a response, in bytes. Must fit a resource that contains a single value of 16
-/// MiB, plus the digests of that value.
+/// Maximum size of a gRPC response, in bytes. A resource may hold a value of up to 16 MiB, and a
+/// response needs room for that value and its digests.
 pub(crate) const MAX_RESPONSE_BYTES: usize = 64 * 1024 * 1024;
 
 /// A client for an Anneal cluster that fails over between members. Cheap to clone; clones share

@@ -24,31 +24,35 @@ use crate::{
     submission::{Text, chunks},
 };
 
-/// gRPC metadata key that a forwarding member sets if it lost its connection to the leader after
-/// the leader had received the whole request.
+/// gRPC metadata key that signals a possible crash of the leader. A member sets the key if it
+/// forwarded a complete request to the leader and then lost the connection.
 const LEADER_LOST: &str = "anneal-leader-lost";
-/// Sentinel value of `base_revision` that marks a submission as an [`inquiry`]. An inquiry changes
-/// nothing, and only checks whether an earlier request with the same id was committed.
+/// A `base_revision` that no stack ever reaches. An [`inquiry`] uses this value so that the request
+/// cannot change the stack, and only reveals whether an earlier request with the same id was
+/// committed.
 const INQUIRY_BASE: u64 = u64::MAX;
-/// The client stops resending a submission after this many attempts in which the member stopped
-/// responding without closing the connection.
+/// Number of silent losses after which the client stops resending a submission. A silent loss is an
+/// attempt during which the member stops responding but leaves the connection open.
 const MAX_SILENT_LOSSES: u32 = 2;
 
-/// Identifies which member compiles a submission.
+/// The member that compiles a submitted template, and that the template could therefore crash.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CompiledBy {
-    /// The leader; other members forward the submission.
+    /// The Raft leader compiles the submission. Any other member forwards the submission to the
+    /// leader.
     Leader,
     /// The member that receives the submission compiles it, even if that member is not the leader.
     Receiver,
 }
 
-/// Watches the attempts to send a submission. If an attempt may have crashed a member, the guard
-/// trips, which stops further retries.
+/// Prevents a submission from crashing one member after another. The client normally retries on the
+/// next member. If the submission itself may have caused a crash, this guard "trips" and stops the
+/// retries.
 #[derive(Debug)]
 pub(crate) struct CrashGuard {
     compiled_by: CompiledBy,
-    /// Whether the current attempt has sent its last chunk.
+    /// Whether the current attempt has finished uploading the submission. A member that fails
+    /// earlier cannot have crashed while compiling the template.
     uploaded: Arc<AtomicBool>,
     silent_losses: AtomicU32,
     tripped: AtomicBool,
@@ -78,9 +82,11 @@ impl CrashGuard {
         })
     }
 
-    /// Inspects a failed attempt, and trips the guard to stop further retries if the submission may
-    /// have crashed a member. `member` is the cluster status that the endpoint reported before the
-    /// attempt.
+    /// Decides whether a failed attempt suggests that the submission crashed a member. If so, stops
+    /// further retries.
+    ///
+    /// `member` is the endpoint's status from before the attempt. The status shows whether the
+    /// endpoint was the leader or only forwarded the request.
     pub(crate) fn observe(&self, status: &Status, member: &v1::ClusterStatus) {
         let uploaded = self.uploaded.swap(false, Ordering::Relaxed);
         let is_lost = matches!(
@@ -99,9 +105,9 @@ impl CrashGuard {
         let has_leader_elsewhere = member.leader != 0 && member.leader != member.answered_by;
         let has_crashed = match reason.as_str() {
             "" if has_leader_elsewhere && self.compiled_by == CompiledBy::Leader => false,
-            // Members always send a reason code, so this error comes from the transport.
-            // `Unavailable` means a keep-alive timeout, which does not prove a crash. Any other
-            // code means that the connection was closed, which counts as a crash.
+            // An empty reason means that the error came from the gRPC transport, not from a member.
+            // Treat a closed connection as a crash. `Unavailable` is only a keep-alive timeout, so
+            // the member may still be alive.
             "" => status.code() != Code::Unavailable,
             "leader_unreachable" => status.metadata().contains_key(LEADER_LOST),
             _ => return,
@@ -111,13 +117,15 @@ impl CrashGuard {
         self.tripped.store(trips, Ordering::Relaxed);
     }
 
-    /// Whether the last call ended because the submission may have crashed a member.
+    /// Returns `true` if this guard stopped the retries, because the submission may have crashed a
+    /// member.
     pub(crate) fn has_tripped(&self) -> bool {
         self.tripped.load(Ordering::Relaxed)
     }
 }
 
-/// Builds the failure record that tells the user why the submission was not resent.
+/// Builds the last entry of the client's list of failed attempts. The entry explains that the
+/// submission may have crashed a member, and was therefore not retried.
 pub(crate) fn last_attempt(endpoint: &str, reason: &str) -> Attempt {
     Attempt {
         endpoint: endpoint.to_owned(),
@@ -129,9 +137,11 @@ pub(crate) fn last_attempt(endpoint: &str, reason: &str) -> Attempt {
     }
 }
 
-/// Builds an inquiry: an empty submission that checks whether the request in `header` was
-/// committed. The inquiry reuses the request id, so the member returns the stored response of a
-/// committed request. Otherwise the member rejects the inquiry.
+/// Builds a request that asks whether an earlier submission was committed, without sending the
+/// template again.
+///
+/// The request is an empty submission with the request id from `header`. If that id was committed,
+/// the member replies with the original response. Otherwise, the member rejects the request.
 pub(crate) fn inquiry(
     header: &v1::SubmitHeader,
 ) -> impl Stream<Item = v1::SubmitChunk> + Send + 'static {
@@ -147,11 +157,11 @@ pub(crate) fn inquiry(
     chunks(header, vec![(Kind::Template, Text::new("inquiry", ""))])
 }
 
-/// Returns whether the previous leader had finished compiling the submission before that leader
-/// failed.
+/// Returns whether a leader that died during a submission had already compiled the template. If so,
+/// compilation did not cause the crash.
 ///
-/// `rejection` is the cluster's response to an `inquiry` about the submission. The reason
-/// `stage_incomplete` means that parts of the compiled change are already in the Raft log.
+/// `rejection` is the response to an `inquiry` about that submission. The reason `stage_incomplete`
+/// means that the leader had begun writing the compiled change to the Raft log.
 pub(crate) fn had_compiled(rejection: &Error) -> bool {
     let refusal = rejection.refusal();
     refusal.is_some_and(|refusal| refusal.reason == "stage_incomplete")

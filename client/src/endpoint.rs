@@ -182,8 +182,8 @@ mod tests {
             if let Ok(list) = parse_endpoints(&text) {
                 prop_assert_eq!(parse_endpoints(&list.join(",")), Ok(list.clone()));
                 for endpoint in list {
-                    // The transport may reject an endpoint that the parser accepts, but must not
-                    // panic.
+                    // Check only that tonic does not panic. Tonic may reject an address that
+                    // `parse_endpoints` accepts.
                     let address = format!("http://{endpoint}");
                     let _ = Endpoint::from_shared(address);
                 }

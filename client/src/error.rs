@@ -23,7 +23,8 @@ pub struct Refusal {
     pub message: String,
     /// For an invalid template, every problem with its line and column.
     pub problems: Vec<v1::Problem>,
-    /// For `base_moved`, the stack's current revision.
+    /// The stack's current revision. Set if `reason` is `base_moved`, which means that the request
+    /// expected a different revision.
     pub revision: u64,
 }
 
@@ -104,8 +105,8 @@ pub enum Error {
     /// The request or its template is invalid. [`Error::problems`] returns the locations.
     #[error("{0}")]
     Invalid(Refusal),
-    /// The given base revision is no longer current. [`Refusal::revision`] holds the current
-    /// revision.
+    /// The request required the stack to be at `base_revision`, but the stack has changed since.
+    /// [`Refusal::revision`] holds the current revision.
     #[error("{0}")]
     BaseMoved(Refusal),
     /// The caller lacks permission, or the cluster's state does not allow the request, for example
@@ -198,8 +199,8 @@ pub(crate) fn classify_status(status: &Status) -> AttemptError {
         Code::ResourceExhausted => Error::TooLarge(refusal()),
         Code::OutOfRange if detail.reason == "history_gone" => Error::HistoryGone(refusal()),
         Code::Unavailable => return retryable(status, &detail),
-        // Errors from a member always carry a reason code. Without a reason, these codes come from
-        // the transport and indicate a broken connection, so retry.
+        // A member always sets `reason` in its errors. An empty `reason` therefore means that the
+        // gRPC transport produced this status because the connection broke. Retry.
         Code::Unknown | Code::Cancelled | Code::DeadlineExceeded | Code::Internal
             if detail.reason.is_empty() =>
         {

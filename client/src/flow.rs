@@ -15,8 +15,8 @@ use crate::{
     watch::{From, Watch, WatchItem},
 };
 
-/// How long `FlowHandle::cancel` waits for running steps to stop before requesting the rollback.
-/// The rollback then waits for any steps that are still running.
+/// How long `FlowHandle::cancel` waits for cancelled steps to stop. After this time, `cancel`
+/// requests the rollback anyway, and the cluster waits for the remaining steps.
 const INTERRUPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A template resource that sleeps or waits for a signal. A wait occupies no worker, and keeps its
@@ -59,8 +59,8 @@ impl Wait {
         self.with("seconds", timeout.as_secs_f64())
     }
 
-    /// Sets a fallback for when no signal arrives before the timeout. The wait then succeeds with
-    /// `default` as its result instead of failing. `default` is a template expression.
+    /// Makes the wait succeed with the result `default` if no signal arrives before the timeout.
+    /// Without this setting, a timeout fails the wait. `default` is a template expression.
     pub fn or(self, default: impl Into<Value>) -> Self {
         self.with("optional", true).with("default", default)
     }
@@ -192,9 +192,10 @@ impl FlowHandle {
         }
     }
 
-    /// Stops the flow (a stack whose resources are workflow steps), and starts a rollback that
-    /// undoes the steps of the current run. Returns `false` if the run has already completed or
-    /// been undone.
+    /// Cancels the workflow's current run, and starts undoing the steps of that run.
+    ///
+    /// Returns `false`, without changing anything, if the run has already completed or is already
+    /// rolled back or rolling back.
     ///
     /// # Errors
     ///
@@ -214,8 +215,8 @@ impl FlowHandle {
         Ok(true)
     }
 
-    /// Pauses the flow and cancels its running steps. This precedes a rollback, because a rollback
-    /// does not interrupt running steps.
+    /// Pauses the workflow and cancels its running steps. Call this before a rollback, which would
+    /// otherwise wait for those steps to finish.
     async fn interrupt_steps(&self) -> Result<(), Error> {
         let request = RequestId::fresh();
         let reply = self.client.cancel(&request, &self.stack, false).await?;

@@ -30,16 +30,19 @@ pub enum Goal {
 /// The final outcome of following a stack.
 #[derive(Debug, Clone, PartialEq)]
 pub enum Ended {
-    /// The goal was reached. After convergence, this holds the full stack, as returned by
-    /// [`Client::show_stack`]. For other goals, outputs may be missing. After a deletion, this
-    /// holds the last snapshot received.
+    /// The stack reached the goal. Holds the stack's state.
+    ///
+    /// If the goal was convergence, the state is complete, as returned by [`Client::show_stack`].
+    /// For other goals, the outputs may be missing. For a deleted stack, this is the last known
+    /// state.
     Reached(Box<v1::Stack>),
     /// The stack cannot make further progress. Its `reason` field explains why.
     Failed(Box<v1::Stack>),
     /// The stack no longer exists. Also returned when waiting for a deletion, if the stack was
     /// deleted before the client received any of its state.
     Gone,
-    /// The deadline passed. Contains the last snapshot received, if any.
+    /// The deadline passed before the stack reached the goal. Holds the stack's last known state,
+    /// if any.
     DeadlinePassed(Option<Box<v1::Stack>>),
 }
 
@@ -82,15 +85,16 @@ pub struct Follow {
     goal: Goal,
     index: u64,
     last_snapshot: Option<Box<v1::Stack>>,
-    /// The outcome that the next call to `next` will return. When the stack reaches a final state,
-    /// `next` first returns that state, and stores the outcome here.
+    /// The final outcome, if known but not yet returned. `next` yields the stack's final state
+    /// first, and this outcome on the following call.
     pending: Option<Ended>,
     ended: Option<Ended>,
 }
 
 impl Follow {
     pub(crate) fn new(client: Client, stack: StackName, goal: Goal, index: u64) -> Self {
-        // Start just before the change, so that the change's own event is included.
+        // The change was committed at log index `index`. Watch from the end of the previous entry,
+        // so that the events at `index` are delivered too.
         let from = From::After(Cursor::through(index.saturating_sub(1)));
         Self {
             watch: Watch::new(client, stack, from, true),

@@ -220,9 +220,11 @@ impl Client {
         .await
     }
 
-    /// Resolves an instance that is on hold because its provider cannot read it. The caller
-    /// declares either that the object is absent, or that it exists with a given physical id. An
-    /// `instance` of 0 selects the current instance.
+    /// Tells the cluster whether a resource's real object exists, when the provider cannot find
+    /// out. The resource is on hold until this call.
+    ///
+    /// `verdict` states either that the object is absent, or that it exists with a given physical
+    /// id. `instance` selects an instance of the resource, and 0 selects the current instance.
     ///
     /// # Errors
     ///

@@ -273,8 +273,8 @@ impl Client {
         .await
     }
 
-    /// Cancels the change in progress by pausing the stack. With `rollback`, returns to the last
-    /// settled revision instead.
+    /// Cancels the change in progress by pausing the stack. With `rollback`, instead restores the
+    /// last revision at which all resources matched the template.
     ///
     /// # Errors
     ///

@@ -42,8 +42,8 @@ fn as_utf8(data: Bytes) -> Bytes {
     let read: Option<fn([u8; 2]) -> u16> = match *data {
         [0xff, 0xfe, ..] => Some(u16::from_le_bytes),
         [0xfe, 0xff, ..] => Some(u16::from_be_bytes),
-        // Without a byte order mark, detect UTF-16 from the first two characters, which are assumed
-        // to be ASCII.
+        // The data has no byte order mark. Assume that the text starts with two ASCII characters.
+        // In UTF-16 each has a zero byte, whose position reveals the byte order.
         [1..=0xff, 0, 1..=0xff, 0, ..] => Some(u16::from_le_bytes),
         [0, 1..=0xff, 0, 1..=0xff, ..] => Some(u16::from_be_bytes),
         _ => None,
@@ -64,18 +64,21 @@ fn as_utf8(data: Bytes) -> Bytes {
 pub struct SubmitOptions {
     /// Existing objects to import, as pairs of resource name and physical id.
     pub imports: Vec<(String, String)>,
-    /// Whether to adopt existing objects that an earlier cluster created for these resources before
-    /// its state was lost. Objects that do not exist are created as usual.
+    /// Whether to look for an existing object before creating each resource. Use this after losing
+    /// a cluster's state, to adopt the objects that the lost cluster created. If no object is
+    /// found, the resource is created as usual.
     pub adopt: bool,
     /// Replaces the stack's tags. `None` keeps the current tags.
     pub tags: Option<Vec<String>>,
-    /// Whether an update keeps the stack's current value of every input, such as a parameter, that
-    /// the submission omits. If the submitted template is empty, the current template is kept too.
+    /// Whether omitted inputs keep their current values when a stack is updated. For example, an
+    /// omitted parameter is not reset to its default, and an empty template keeps the current
+    /// template.
     pub keep_absent: bool,
-    /// Parameters to reset to their defaults. Used with `keep_absent`, which otherwise keeps the
-    /// current value of every omitted parameter.
+    /// Parameters to reset to their default values. Needed only with `keep_absent`, where omitting
+    /// a parameter keeps its current value.
     pub clear_parameters: Vec<String>,
-    /// Whether the document is a stack export. If so, the new stack adopts the exported objects.
+    /// Whether the submitted document is the output of `anneal stack export` instead of a template.
+    /// If so, the new stack manages the existing objects that the export lists.
     pub is_export: bool,
 }
 
@@ -88,7 +91,8 @@ pub struct SubmitOptions {
 pub struct PlanOptions {
     /// The options that planning shares with `Client::submit_with`, such as imports and tags.
     pub submit: SubmitOptions,
-    /// Whether to read every object before planning, instead of only the objects that would change.
+    /// Whether to read the real state of every resource before planning. If `false`, only the
+    /// resources that would change are read.
     pub refresh: bool,
     /// Resources to replace even if their definitions are unchanged.
     pub replace: Vec<String>,
@@ -197,12 +201,13 @@ impl Submission {
             tags: options.tags.clone().map(|tags| v1::Tags { tags }),
             keep_absent: options.keep_absent,
             clear_parameters: options.clear_parameters.clone(),
-            // Clients leave the delegated credentials empty. The member fills them in if the caller
-            // authenticates with a token from another service, such as Keystone.
+            // Only a member sets this field. The field holds credentials for acting on behalf of a
+            // caller who authenticated through another service, such as OpenStack Keystone.
             delegated: String::new(),
             in_full: false,
-            // The member checks that the pauses in a group's update fit within the stack's timeout.
-            // Zero skips that check for a stack that has no timeout.
+            // A resource group can pause between the batches of a rolling update, and the member
+            // checks that the pauses fit within the stack's timeout. This field is the timeout to
+            // assume if the stack has none. Zero skips the check for such a stack.
             usual_timeout_ms: 0,
             heat_groups: false,
             refresh: plan.refresh,

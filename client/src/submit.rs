@@ -89,10 +89,9 @@ impl Client {
                 .await
             {
                 Ok(committed) => return Ok(committed.into_inner()),
-                // The Raft log holds parts of the compiled change, so the leader did not crash
-                // while compiling, and resending is safe. Resend only once: those parts stay in the
-                // log, so `had_compiled` would return `true` again even if compiling crashed the
-                // next leader.
+                // The failed leader had finished compiling the template, so compilation did not
+                // crash it. Resend the submission, but only once. From now on `had_compiled` stays
+                // `true`, so it could not reveal a crash during a second compilation.
                 Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
                     may_resend = false
                 }

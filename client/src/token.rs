@@ -12,8 +12,7 @@ const ID_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 const SECRET_LENGTH: usize = 44;
 const SECRET_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Minimum length of a token that Anneal did not issue, in bytes. Equals the length of the shortest
-/// OpenStack Keystone token.
+/// Minimum length, in bytes, of a third-party bearer token. No OpenStack Keystone token is shorter.
 const MIN_KEYSTONE_TOKEN_BYTES: usize = 32;
 
 /// The error returned for a malformed token.
@@ -107,8 +106,8 @@ fn authorization_header(token: &str) -> Result<MetadataValue<Ascii>, TokenError>
     let token = token.trim();
     let is_token = match token.starts_with("anneal") {
         true => token.starts_with("anneal_") && token.split('_').count() == 3,
-        // A token without the `anneal` prefix may come from OpenStack Keystone or an OIDC provider.
-        // Only a member can validate such a token, so check just its length and characters.
+        // Anneal did not issue this token, but OpenStack Keystone or an OIDC provider may have. The
+        // client cannot validate such a token, so check only the length and the character set.
         false => {
             token.len() >= MIN_KEYSTONE_TOKEN_BYTES
                 && token.bytes().all(|byte| byte.is_ascii_graphic())

@@ -23,14 +23,15 @@ const IDLE_TIMEOUT: Duration = Duration::from_secs(6);
 /// delivered.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Cursor {
-    /// The log index.
+    /// Index of the Raft log entry that produced the event.
     pub index: u64,
     /// The event's sequence number within the log entry.
     pub sequence: u32,
 }
 
 impl Cursor {
-    /// Returns the cursor after the last event of the log entry at `index`.
+    /// Returns a cursor positioned after all events of the Raft log entry at `index`. A single
+    /// entry can produce several events.
     pub fn through(index: u64) -> Self {
         Self {
             index,
@@ -78,8 +79,7 @@ pub struct Watch {
     from: From,
     snapshots: bool,
     stream: Option<Streaming<v1::WatchReply>>,
-    /// Log index of the most recent stack state (`WatchItem::Stack`) that was returned to the
-    /// caller.
+    /// Raft log index of the last stack snapshot (`WatchItem::Stack`) that this watch yielded.
     snapshot_index: u64,
     /// Number of consecutive reconnects without receiving a message.
     failures: u32,
@@ -190,8 +190,8 @@ impl Watch {
             .await
     }
 
-    /// Advances the cursor and converts a message into an item. Returns `None` for a duplicate that
-    /// another member has already delivered.
+    /// Converts a message from the stream into a `WatchItem`, and advances the cursor. Returns
+    /// `None` if the caller has already seen the item, which can happen after a failover.
     fn handle_message(&mut self, message: v1::WatchReply) -> Option<WatchItem> {
         match message.reply? {
             Reply::Event(event) => {

@@ -26,8 +26,8 @@ fn main() {
                 "librocksdb-dev",
             ));
         }
-        // `ROCKSDB_LIB_DIR` names no prebuilt library, so RocksDB is compiled from source, which
-        // needs a C++ compiler.
+        // `ROCKSDB_LIB_DIR` is unset, so RocksDB will be built from source. That build needs a C++
+        // compiler.
         None if !has_compiler("CXX", "c++") => missing.push(("a C++ compiler", "g++")),
         _ => {}
     }

@@ -5,7 +5,8 @@ use anneal_hcl_syntax::{
     parse_native, parse_template,
 };
 
-/// Parses the input in every syntax. Returns whether the input is a valid file in either syntax.
+/// Parses `input` as a native HCL file, a JSON HCL file, an expression and a string template.
+/// Returns whether either file parser accepted the input.
 pub(crate) fn hcl(input: &[u8]) -> bool {
     let source = Source::new("fuzz.tf", String::from_utf8_lossy(input));
     let mut is_valid = false;

@@ -27,7 +27,7 @@ static RUNTIME: LazyLock<Runtime> = LazyLock::new(|| {
     runtime.expect("failed to build the Tokio runtime")
 });
 
-/// A gRPC response body.
+/// An in-memory HTTP body that holds the frames of the fake member's gRPC response.
 struct Frames(VecDeque<Frame<Bytes>>);
 
 impl http_body::Body for Frames {
@@ -49,8 +49,8 @@ async fn member(request: Request<tonic::body::Body>) -> Result<Response<Frames>,
         return Ok(Response::from_parts(parts, Frames(VecDeque::new())));
     }
     let message: &[u8] = match path.ends_with("/WhoAmI") {
-        // A hand-encoded gRPC frame: a `WhoAmI` reply with a single role grant whose fields are all
-        // empty. The empty namespace makes the grant apply to all OpenStack projects.
+        // A hand-encoded `WhoAmI` reply: the 5-byte gRPC header, then a single role grant with no
+        // fields set. A grant without a namespace applies to every OpenStack project.
         true => &[0, 0, 0, 0, 2, 0x22, 0],
         false => &[0; 5],
     };

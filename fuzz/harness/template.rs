@@ -1,4 +1,5 @@
-//! Harnesses for templates and yaql expressions. A panic, a hang or excessive memory is a bug.
+//! Fuzz harnesses for templates and for yaql, a query language used in templates. No input may
+//! cause a panic, a hang or excessive memory use.
 
 use std::{collections::BTreeMap, sync::Arc};
 

@@ -50,19 +50,19 @@ pub(super) fn derive_schema<Arguments: DeserializeOwned>() -> Type {
 enum SchemaProbe<'a> {
     /// Records the struct's field names.
     FieldNames(&'a RefCell<Type>),
-    /// Deserializes a struct from input that contains only the listed fields. Each field name is
-    /// paired with the `SchemaProbe` that deserializes its value.
+    /// Pretends that the input is a struct with exactly these fields. Each entry holds a field's
+    /// name and the probe that acts as the field's value.
     Fields(&'a [(&'a str, SchemaProbe<'a>)]),
     /// Records which kind of value, such as a string or a map, a field's `Deserialize`
     /// implementation requests.
     Kind(&'a Cell<Kind>),
-    /// Supplies a dummy value of whichever type the field requests, so that deserialization
-    /// continues.
+    /// Supplies a dummy value of the requested type, so that serde accepts this field and moves on
+    /// to the next field.
     Placeholder,
 }
 
-/// The error with which a `SchemaProbe` aborts deserialization. This is usually not a failure: most
-/// probes abort deliberately once they have recorded their part of the schema.
+/// The serde error type of `SchemaProbe`. A probe only inspects a type and needs no deserialized
+/// value, so the probe normally stops early by returning `Done` as an error.
 #[derive(Debug)]
 enum ProbeStop {
     Done,
@@ -96,9 +96,10 @@ impl<'de> IntoDeserializer<'de, ProbeStop> for SchemaProbe<'_> {
 }
 
 impl SchemaProbe<'_> {
-    /// Handles serde's request for a value of the given `kind`. `Placeholder` returns the dummy
-    /// `value`. The other variants record any schema information that they need, and abort with
-    /// `ProbeStop::Done`.
+    /// Called when a `Deserialize` implementation asks for a value of type `kind`.
+    ///
+    /// A `Placeholder` probe answers with the dummy `value`. Any other probe notes `kind` if
+    /// relevant, and then stops deserialization with `ProbeStop::Done`.
     fn record_or_supply<T>(
         self,
         kind: Kind,
@@ -107,8 +108,9 @@ impl SchemaProbe<'_> {
         match self {
             Self::Placeholder => return value(),
             Self::Kind(recorded) => recorded.set(kind),
-            // The arguments type requested a value other than a struct, so the type has no fixed
-            // field names. Accept arbitrary properties if the type is a map or takes any value.
+            // The probe expected a struct, but the step's `Arguments` type is not a struct and so
+            // has no field names. If the type is a map or accepts any value, allow properties of
+            // any name.
             Self::FieldNames(schema) => {
                 schema.borrow_mut().any_property = matches!(kind, Kind::Any | Kind::Map);
             }

@@ -28,12 +28,13 @@ use super::{
 
 /// Maximum number of calls whose results are cached for deduplication.
 const MAX_CACHED_CALLS: usize = 10_000;
-/// Lease duration that the worker assumes if a call arrives while the worker has no valid lease.
-/// Calls run only under a lease, but the message that grants a new lease may arrive just after the
-/// first call.
+/// Duration of the temporary lease that a worker grants itself.
+///
+/// A worker may run calls only while it holds a lease from the cluster. The first call can arrive
+/// just before the message that grants the lease. The temporary lease bridges that gap.
 const PROVISIONAL_LEASE: Duration = Duration::from_secs(2);
-/// Name of the attribute that holds a step's entire result. The result's fields become the other
-/// attributes.
+/// Name of the resource attribute through which a template reads a step's whole return value. Each
+/// field of that value is also available as an attribute of its own.
 const RESULT_ATTRIBUTE: &str = "result";
 
 /// Runs a worker's steps and caches the results of their calls.
@@ -49,8 +50,7 @@ pub(super) struct CallExecutor {
 #[derive(Default)]
 struct CallCache {
     by_key: HashMap<String, CachedCall>,
-    /// The idempotency keys of `by_key`, oldest first. Determines which call is evicted when the
-    /// cache is full.
+    /// The keys of `by_key` in insertion order, so that a full cache can evict its oldest call.
     keys: VecDeque<String>,
 }
 
@@ -61,7 +61,8 @@ struct CachedCall {
 }
 
 impl CachedCall {
-    /// Returns whether the call has failed. A failed call runs again if the request is repeated.
+    /// Returns whether the cached call ended in a failure. A failure is not reused: if the cluster
+    /// repeats the request, the step runs again.
     fn has_failed(&self) -> bool {
         matches!(*self.result.borrow(), Some(Answer::Failure(_)))
     }
@@ -87,8 +88,10 @@ impl CallExecutor {
         self.lease.send_replace(expiry);
     }
 
-    /// Starts a call, or joins an earlier call with the same idempotency key. The returned context
-    /// can cancel the call.
+    /// Starts executing a request from the cluster. If an earlier call had the same idempotency
+    /// key, waits for that call's result instead.
+    ///
+    /// Returns a context that can cancel the call, and a future for the result.
     pub(super) fn start(
         self: Arc<Self>,
         call: proto::Call,
@@ -176,20 +179,20 @@ impl CallExecutor {
                 ..failure
             });
         }
-        // The failed call may have changed the object. If the step has a `read` function, report
-        // the effect as unknown, so that the cluster reads the object to find out. Without that
-        // function the object cannot be checked, so report that the call had no effect.
+        // The call failed, but may already have changed the object. `Effect::Unknown` makes the
+        // cluster check by calling the step's `read` function. If the step has no `read` function,
+        // no check is possible, so report `Effect::None`.
         match step.read {
             Some(_) => failure(failed, Effect::Unknown),
             None => failure(failed, Effect::None),
         }
     }
 
-    /// Reads the current state of an object.
+    /// Handles the cluster's request to read an object's current state.
     ///
-    /// The cluster also requests a read if the result of an earlier call never arrived. If this
-    /// worker ran that call, `previous` is the cached call, and its result is returned unless the
-    /// call failed.
+    /// The cluster also sends this request when the result of an earlier call was lost. If this
+    /// worker ran that call, `previous` holds the call. Unless the call failed, its cached result
+    /// is returned instead of reading the object.
     async fn read(
         self: Arc<Self>,
         call: proto::Call,
@@ -197,8 +200,8 @@ impl CallExecutor {
         previous: Option<CachedCall>,
     ) -> Answer {
         if let Some(previous) = previous {
-            // This worker ran the earlier call whose result never reached the cluster. Unless that
-            // call failed, return its cached result instead of reading the object.
+            // The cluster is asking because the result of an earlier call was lost. This worker ran
+            // that call and cached the result. Return that result, unless the call failed.
             let result = previous.wait().await;
             if !matches!(result, Answer::Failure(_)) {
                 return result;
@@ -238,8 +241,9 @@ impl CallExecutor {
         if call.lost() == Action::Update
             && let Some(property) = arguments.as_object().and_then(|all| all.keys().next())
         {
-            // This read follows an interrupted update, which may not have taken effect. Report the
-            // first property as drifted, so that the cluster runs the update again.
+            // An update was interrupted, and may not have taken effect. To make the cluster repeat
+            // the update, pretend that a property has drifted. Any property will do, so use the
+            // first.
             found.differences.push(proto::Difference {
                 property: property.clone(),
                 ..proto::Difference::default()
@@ -248,8 +252,8 @@ impl CallExecutor {
         Answer::Made(found)
     }
 
-    /// Runs a step until it finishes, panics, times out or loses the lease. The error describes why
-    /// the step did not finish.
+    /// Runs a step's `future`. Returns an error message if the step panics, the call times out, or
+    /// the worker's lease from the cluster expires.
     async fn run_with_deadline<T>(
         &self,
         call: &proto::Call,

@@ -82,7 +82,8 @@ impl Context {
         });
     }
 
-    /// Records a partial result. If the step fails afterwards, `undo` is called with this value.
+    /// Records the work that the step has completed so far, such as the id of a half-configured
+    /// object. If the step then fails, its `undo` function receives this value to clean up.
     ///
     /// # Errors
     ///

@@ -149,8 +149,8 @@ impl Serving {
     /// Shuts down gracefully: stops accepting calls and waits for running calls to finish.
     pub async fn leave(mut self) {
         self.is_leaving.send_replace(true);
-        // Ignore the task's result. An error means that the cluster rejected the worker, which has
-        // then already stopped.
+        // Wait for the worker's task to end. An error only means that the worker had already
+        // stopped because the cluster rejected it.
         let _ = (&mut self.running).await;
     }
 

@@ -29,7 +29,7 @@ use crate::{
 /// Delay before reconnecting.
 const RECONNECT_DELAY: Duration = Duration::from_millis(300);
 
-/// Sender for the messages to the member on the current stream.
+/// Sends messages from this worker to the cluster member, over the currently open gRPC stream.
 pub(super) type OutboundSender = mpsc::UnboundedSender<FromWorker>;
 
 /// The state of a worker that persists across reconnects.
@@ -43,7 +43,7 @@ pub(super) struct Session {
     running: JoinSet<()>,
 }
 
-/// The reason why a stream ended.
+/// The reason why a worker's gRPC stream to a cluster member ended.
 #[derive(Debug, PartialEq, Eq)]
 enum StreamEnd {
     /// The worker shut down gracefully.
@@ -101,8 +101,7 @@ impl Session {
             let (outbound, receiver) = mpsc::unbounded_channel();
             let hello = Message::Hello(self.hello.clone());
             async move {
-                // Sending fails only if the channel is closed, and `receiver` has not been dropped
-                // yet.
+                // This send cannot fail, because `receiver` is still alive.
                 let _ = outbound.send(FromWorker {
                     message: Some(hello),
                 });
@@ -179,8 +178,8 @@ impl Session {
                         answer: Some(answer.await),
                     };
                     in_flight.remove(id);
-                    // Ignore send errors: if the stream is lost, the cluster requests the result
-                    // again.
+                    // Sending fails if the connection to the member was lost. That is harmless,
+                    // because the cluster later asks for the call's result again.
                     let _ = outbound.send(FromWorker {
                         message: Some(Message::Answer(answer)),
                     });

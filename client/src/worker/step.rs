@@ -13,7 +13,8 @@ use super::{Context, Failed, arguments};
 type StepFuture<T> = BoxFuture<'static, Result<T, Failed>>;
 type StepFunction<T> = Box<dyn Fn(Context, StepInput) -> StepFuture<T> + Send + Sync>;
 
-/// The JSON inputs of a step function. `null` means absent.
+/// The inputs of a step's function as JSON: the resource's arguments, and the result of an earlier
+/// call. A field is `null` if that input is not available.
 #[derive(Debug, Clone, Default)]
 pub(super) struct StepInput {
     pub(super) arguments: Value,
@@ -22,9 +23,11 @@ pub(super) struct StepInput {
 
 /// The functions that create, read, update and delete the objects of a custom resource type.
 ///
-/// The fields of `Arguments` define the type's properties and their kinds, so a template with a
-/// misspelled property is rejected on submission. `Made` is the step's result. Templates read the
-/// result with `get_attr`, and the step's other functions receive it as an argument.
+/// `Arguments` is a struct with a field for each property of the type. The cluster checks templates
+/// against these fields, and rejects a misspelled property.
+///
+/// `Made` is the value that the create function returns. Templates read that value with `get_attr`,
+/// and the other functions receive it as an argument.
 pub struct Step<Arguments, Made> {
     pub(super) functions: StepFunctions,
     _types: PhantomData<fn(Arguments) -> Made>,
@@ -90,8 +93,9 @@ where
     /// Sets the function that reads the object's current state. The function must return `None` if
     /// the object does not exist.
     ///
-    /// The function is called periodically to detect drift, and after any call whose outcome is
-    /// unknown. If that call was a create, the function receives no previous result.
+    /// Anneal calls the function periodically to detect drift. Anneal also calls the function when
+    /// it cannot tell whether an earlier call succeeded. After an interrupted create, no result has
+    /// been stored yet, so the function must find the object without that result.
     #[must_use]
     pub fn read<F, R>(mut self, read: F) -> Self
     where
@@ -113,8 +117,9 @@ where
         self
     }
 
-    /// Sets the function that updates the object in place when its arguments change. By default, a
-    /// new object is created and the old object is undone.
+    /// Sets the function that updates the object in place when its arguments change. Without this
+    /// function, Anneal replaces the object: it creates a new object, and calls `undo` on the old
+    /// object.
     #[must_use]
     pub fn change<F, R>(mut self, change: F) -> Self
     where

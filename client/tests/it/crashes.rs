@@ -14,9 +14,10 @@ fn rejection(reason: &str) -> Status {
     Status::with_details(Code::Aborted, reason, detail.encode_to_vec().into())
 }
 
-/// Submits to a member whose connection breaks, so that the client fails over to a second member.
-/// The second member responds to its first requests with `errors`. Returns the submission's result,
-/// and the names of the documents that the second member received.
+/// Simulates a crash during a submission, using two fake members. The first member fails with a
+/// transport error. The second member answers its first requests with `errors`.
+///
+/// Returns the submission's result and the names of the documents that reached the second member.
 async fn after_crash(errors: Vec<Status>) -> (Result<v1::SubmitReply, Error>, Vec<String>) {
     let member = |errors: Vec<Status>| {
         FakeMember::start(Script {

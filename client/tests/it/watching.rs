@@ -72,7 +72,8 @@ async fn watch_resumes_on_another_member_without_gaps_or_duplicates() {
         member_shutdown(),
     ]])
     .await;
-    // The second member repeats the event `(10, 0)`, which the client must drop as a duplicate.
+    // Both members send the event at log index 10, sequence 0. After the failover, the client must
+    // not deliver that event again.
     let second = member(vec![vec![event(10, 0), event(10, 1), event(12, 0)]]).await;
     let client = Client::connect(&format!("{},{}", first.address, second.address)).unwrap();
 

@@ -19,9 +19,10 @@ use crate::{
 
 const DIRECTORY_MODE: u32 = 0o700;
 
-/// Identifies the cluster of a saved login by its endpoints and CA. The login's token is sent only
-/// to these servers. Looking up logins by cluster id would be unsafe, because any server could
-/// claim the id and receive the token.
+/// The cluster to which a saved login belongs, identified by its endpoints and CA certificate. The
+/// login's token is sent only to those servers.
+///
+/// The cluster id is deliberately not used. Any server could claim that id and obtain the token.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Cluster {
     endpoints: BTreeSet<String>,
@@ -69,7 +70,8 @@ impl LoginCache {
         self.write(login).map_err(|error| self.failed(&error))
     }
 
-    /// Deletes and returns the logins that share an endpoint with `cluster`.
+    /// Deletes the saved logins for `cluster`, and returns them. A login matches if any of its
+    /// endpoints is also an endpoint of `cluster`.
     pub async fn remove(&self, cluster: &Cluster) -> Result<Vec<SavedLogin>, Error> {
         if !self.directory.exists() {
             return Ok(Vec::new());

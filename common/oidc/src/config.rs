@@ -176,8 +176,9 @@ fn parse_registration(
 
 fn parse_rule(table: &Table, check_role: RoleCheck) -> Result<Rule, Problem> {
     let section = Section::new(table, &["claims", "roles"])?;
-    // Reject a rule without conditions, which would grant its roles to every token with the right
-    // audience (`aud`). Anyone can obtain a token for any audience from a public CI service.
+    // Require at least one condition. Otherwise, the rule would match every token with the right
+    // audience (`aud`). The audience is no protection, because a public CI service issues tokens
+    // for any audience to anyone.
     let claims = table.get("claims").and_then(Item::as_table_like);
     let claims = claims.filter(|claims| !claims.is_empty()).ok_or_else(|| {
         section.problem(

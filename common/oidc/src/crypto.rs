@@ -40,9 +40,10 @@ enum Scheme {
     Curve(&'static dyn VerificationAlgorithm),
 }
 
-/// Returns the `ring` signature scheme for `algorithm`, or `None` if unsupported. HMAC is
-/// deliberately unsupported: its verification key also signs, so anyone could forge tokens with an
-/// issuer's published key.
+/// Returns the `ring` signature scheme for `algorithm`, or `None` if unsupported.
+///
+/// HMAC is deliberately unsupported. HMAC uses the same key to sign and to verify, so anyone could
+/// forge a token with an issuer's public key.
 fn scheme(algorithm: Algorithm) -> Option<Scheme> {
     Some(match algorithm {
         Algorithm::RS256 => Scheme::Rsa(&signature::RSA_PKCS1_2048_8192_SHA256),

@@ -4,9 +4,9 @@ use std::fmt;
 
 use crate::crypto::sha256;
 
-/// Maximum lengths of the user's name and the token's `sub` claim when an `Identity` is displayed.
-/// The displayed string is recorded as the author of a change, so the string must fit the limit of
-/// 255 characters for authors.
+/// Length limits for the user's name and the token's `sub` claim in a formatted `Identity`. The
+/// formatted string is stored as the author of a change, and an author is limited to 255
+/// characters.
 const MAX_NAME_CHARACTERS: usize = 60;
 const MAX_SUBJECT_CHARACTERS: usize = 100;
 /// Length of the hash that is appended when a token's `sub` claim is truncated or sanitized for

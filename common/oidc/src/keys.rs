@@ -20,7 +20,7 @@ use crate::{
 /// Interval between downloads of the issuer's signing keys. A key that the issuer has withdrawn
 /// remains trusted until the next download.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(5 * 60);
-/// Interval between downloads while the provider is unavailable.
+/// Delay before retrying the download of signing keys while the identity provider is unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 /// Minimum time between downloads of an issuer's signing keys. A token that matches no cached key
 /// triggers a download, so without this limit an unauthenticated caller could flood the issuer with
@@ -72,8 +72,8 @@ pub(crate) struct KeySet {
 #[derive(Default)]
 struct State {
     keys: Option<Arc<KeySet>>,
-    /// Start time of the most recently finished download of the signing keys, whether or not the
-    /// download succeeded.
+    /// When the last completed attempt to download the signing keys began. Failed attempts count
+    /// too.
     attempted_at: Option<Instant>,
     error: Option<Error>,
 }

@@ -41,8 +41,8 @@ pub struct Registration {
     pub ca_pem: String,
 }
 
-/// The state of an OAuth authorization code login, kept until the identity provider redirects back.
-/// Only the party that started the login holds this state.
+/// The values that a client must remember during an OAuth authorization code login, until the
+/// identity provider redirects back. Only the client that started the login has these values.
 #[derive(Serialize, Deserialize)]
 pub struct PendingLogin {
     /// The page at which the user signs in.
@@ -119,8 +119,9 @@ impl LoginClient {
         if redirect["state"] != pending.state {
             return Err(mismatch("state"));
         }
-        // Reject a redirect that names a different issuer (RFC 9207). Otherwise, that issuer's
-        // authorization code would be sent to the wrong server.
+        // The redirect may name its issuer in `iss` (RFC 9207). If that is not the issuer with
+        // which the login began, stop. The request below would leak the authorization code to the
+        // wrong server.
         if redirect
             .get("iss")
             .is_some_and(|issuer| *issuer != self.registration.url)
@@ -143,8 +144,8 @@ impl LoginClient {
 
     /// Starts the device flow.
     pub async fn begin_device(&self) -> Result<DeviceLogin, Error> {
-        // Use PKCE in the device flow too, because providers that enforce PKCE for a client may
-        // also require it here. Other providers ignore the parameters.
+        // Send a PKCE challenge (RFC 7636), as the browser login does. Some identity providers
+        // require PKCE in the device flow too, and the others ignore the parameters.
         let code_verifier = random_secret();
         let form = [
             ("code_challenge_method", "S256"),

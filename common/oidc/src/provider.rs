@@ -14,8 +14,10 @@ use crate::{
     error::{Error, quoted},
 };
 
-/// Total timeout for an HTTP request to the identity provider. A web UI call may have to wait for
-/// such a request to renew its token, so this timeout is shorter than the web UI's call timeout.
+/// Total timeout for an HTTP request to the identity provider.
+///
+/// Shorter than the timeout of a web UI call, because such a call may first have to renew its token
+/// at the provider.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum size of a response, in bytes. Key sets with certificate chains reach tens of kilobytes.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;

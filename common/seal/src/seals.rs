@@ -37,7 +37,7 @@ struct KeyRing {
     /// Data keys by id. Includes keys that were loaded on demand from other processes' key files in
     /// the same directory.
     all: HashMap<u32, Arc<DataKey>>,
-    /// Key ids in the order of the key file.
+    /// The ids of the data keys, in the order in which the key file lists them.
     order: Vec<u32>,
 }
 
@@ -70,9 +70,9 @@ impl Seals {
                 (keys, master_changed)
             }
         };
-        // Processes that share this directory each have their own key file. Copy their data keys
-        // into this process's file. The file of a process that has exited is never re-encrypted, so
-        // its keys would otherwise be lost when the master key is rotated.
+        // Each process that uses this directory has its own key file. After a process exits, its
+        // file is never re-encrypted, so a master key rotation would make that file unreadable.
+        // Copy the data keys from the other files, so that the keys survive.
         for file in sibling_key_files(path) {
             let sibling_keys = masters
                 .iter()
@@ -134,8 +134,10 @@ impl Seals {
             .unwrap_or(0)
     }
 
-    /// Returns a fingerprint that identifies the current master key without revealing it, or 0 if
-    /// encryption is disabled. The fingerprint differs for each `scope`.
+    /// Returns a fingerprint of the current master key, or 0 if encryption is disabled.
+    ///
+    /// The fingerprint is a keyed hash of `scope`, so it does not reveal the key. Two fingerprints
+    /// are comparable only if they use the same `scope`.
     pub fn mark(&self, scope: &str) -> u64 {
         let Some(shared) = &self.shared else {
             return 0;
@@ -249,8 +251,8 @@ impl Seals {
         all.map(|key| (key.id, key.bytes.to_vec())).collect()
     }
 
-    /// Imports the data keys exported by [`Self::give`]. Use the result only for decryption,
-    /// because its keys are not persisted.
+    /// Builds a `Seals` from the raw data keys that [`Self::give`] exported. The keys are not saved
+    /// to disk, so use the result only to decrypt.
     ///
     /// # Errors
     ///
@@ -329,8 +331,8 @@ impl KeyRing {
         for (id, key) in other.all {
             if let Entry::Vacant(entry) = self.all.entry(id) {
                 entry.insert(key);
-                // The last id in `order` identifies the key for new writes. Insert at the front, so
-                // that a merged key does not take that role.
+                // New data is encrypted with the last key in `order`. Insert at the front, so that
+                // the last key stays the same.
                 self.order.insert(0, id);
             }
         }

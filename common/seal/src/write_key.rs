@@ -1,5 +1,5 @@
-//! Keys that let another process encrypt data without access to the data key from which they are
-//! derived.
+//! Derived encryption keys for other processes. A process can encrypt data with such a key, but
+//! cannot recover the data key from which the key was derived.
 
 use std::{fmt, sync::Arc};
 
@@ -13,8 +13,8 @@ use crate::{
 const SALT_BYTES: usize = 16;
 const TAG_BYTES: usize = 16;
 
-/// A key that lets another process encrypt its output. It is derived from the current data key, but
-/// does not reveal that key.
+/// An encryption key to hand to another process, so that the process can encrypt its own output.
+/// The key is derived from the current data key, which the other process cannot recover from it.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteKey {
     data_key: u32,

@@ -58,11 +58,12 @@ pub(crate) fn with_sources(error: Error, sources: &Sources) -> Failure {
 /// Maximum number of template errors and warnings that a member lists when it rejects a request.
 const MAX_LISTED_PROBLEMS: usize = 100;
 
-/// Returns the number of errors that a member left out of a rejection's problem list.
+/// Returns how many template errors are missing from `error`, because the member truncated the
+/// list.
 ///
-/// Current members report this number in the last problem. Older members report it only as an "(and
-/// N more)" suffix of the message. The suffix is trusted only if the problem list is full, because
-/// it could otherwise be text from the template itself.
+/// Current members store the count in the last listed problem. Older members only append "(and N
+/// more)" to the message. The same text could come from the user's template, so the suffix is
+/// parsed only if the list has reached its maximum length.
 fn unlisted(error: &Error) -> usize {
     if let Some(last) = error.problems().last().filter(|last| !last.code.is_empty()) {
         return usize::try_from(last.omitted).unwrap_or(usize::MAX);
@@ -117,9 +118,9 @@ fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
 }
 
 fn unavailable(attempts: &[Attempt]) -> Failure {
-    // The hint must never suggest `anneal serve`, which would bootstrap a second cluster. The
-    // existing members may be running even if none responded: without a quorum, they can respond so
-    // slowly that they appear to be stopped.
+    // Never suggest `anneal serve` here, because that would create a second cluster. The first
+    // cluster may still be running: members without a quorum can be so slow that they appear to be
+    // down.
     let hint = match lacks_quorum(attempts) {
         true => NO_QUORUM_HINT,
         false => {

@@ -22,8 +22,9 @@ pub(crate) struct Confirmation {
 }
 
 impl Confirmation {
-    /// Prints the description of the change to confirm. With JSON output, the description goes to
-    /// standard error, and only if the command is going to ask.
+    /// Prints `description`, which shows the user what they are about to confirm.
+    ///
+    /// With JSON output, prints to standard error instead, or prints nothing if `--yes` was given.
     pub(crate) fn show(self, ctx: &CliContext, description: &str) -> Outcome {
         if ctx.format() == OutputFormat::Json {
             if !self.yes {

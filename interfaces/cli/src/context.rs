@@ -32,13 +32,14 @@ const DEFAULT_ENDPOINT: &str = "127.0.0.1:7400";
 const LOCAL_STATE_NOTICE: &str = "Using local state in ./.anneal. Drift is repaired only while a command is running. To use a \
  running cluster instead, pass --endpoints HOST:PORT.";
 
-/// Notice printed when a command's actions run in another process, whose environment variables may
-/// hold different credentials.
+/// Tells the user that a running `anneal ui` process will execute this command's actions. That
+/// process has its own environment variables, and may therefore use different credentials.
 const SHARED_MEMBER_NOTICE: &str = "note: `anneal ui` is running in this directory, so the actions run in that process, with its \
  environment variables";
 
-/// How long to wait for the member at the default endpoint before treating it as absent or printing
-/// a notice.
+/// Without configured endpoints, the CLI tries a member at `DEFAULT_ENDPOINT`. If no response
+/// arrives within this time, the CLI either gives up on that member or prints a notice and keeps
+/// waiting.
 const DEFAULT_MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Default interval between progress lines. CI systems may kill a job that prints no output for too
@@ -56,7 +57,8 @@ pub(crate) struct CliContext {
     /// The working directory before `--chdir` was applied. `None` without that flag.
     pub(crate) original_directory: Option<std::path::PathBuf>,
     request_timeout: Duration,
-    /// Template limits for the embedded member, which has no flags of its own.
+    /// The template size limits from this command's flags. With local state, the member that runs
+    /// inside this process uses these limits too.
     template_limits: TemplateLimits,
 }
 
@@ -170,8 +172,8 @@ impl CliContext {
         };
         match result {
             Err(Error::Unavailable(attempts)) => match TcpStream::connect(DEFAULT_ENDPOINT).await {
-                // The port accepts connections, so a member is running but cannot serve requests.
-                // Report an unavailable cluster instead of a missing cluster.
+                // The request failed, but the port accepts connections, so a member is running.
+                // Report "unavailable" instead of "no cluster found".
                 Ok(_) => Err(failure(Error::Unavailable(attempts))),
                 Err(_) => Err(no_cluster(&attempts)),
             },
@@ -279,8 +281,8 @@ impl CliContext {
             (None, _) => TokenSource::from_environment(),
         };
         let client = match source {
-            // Box this future to keep it out of the enclosing future. Every command awaits this
-            // function, so every command's future would otherwise grow by that size.
+            // Box the `connect` future. Otherwise its state would be stored inline in the future of
+            // every command, because all commands await this function.
             Some(source) => Box::pin(source.connect(builder)).await?,
             None => builder.build().map_err(usage_error)?,
         };
@@ -314,8 +316,9 @@ impl CliContext {
         Ok(session)
     }
 
-    /// Waits for the embedded engine to register, because a stack without an available engine is
-    /// reported as failed.
+    /// Waits until the embedded member's engine, which executes resource actions, has registered
+    /// with the cluster. Before that, a stack would be reported as failed because no engine is
+    /// available.
     async fn wait_for_engine(&self, client: &Client) -> Outcome {
         let deadline = Instant::now() + self.request_timeout;
         loop {
@@ -353,34 +356,38 @@ impl Session {
         self.embedded.is_some()
     }
 
-    /// Returns `true` if changes and retries continue after this command exits: in a cluster, or
-    /// while `anneal ui` runs the embedded member.
+    /// Returns `true` if work on stacks continues after this command exits. This holds for a remote
+    /// cluster. For local state, it holds only while `anneal ui` is running.
     pub(crate) fn continues_in_background(&self) -> bool {
         self.embedded.as_ref().is_none_or(Embedded::is_shared)
     }
 
-    /// Returns `true` if this process runs the member, so no other command uses the local state.
+    /// Returns `true` if the embedded member runs in this process. Returns `false` if the session
+    /// connects to a remote cluster, or to a member that another command started.
     pub(crate) fn owns_member(&self) -> bool {
         self.embedded.as_ref().is_some_and(Embedded::is_owned)
     }
 
-    /// Lets other commands execute their changes on the embedded member, if any.
+    /// If this process runs a member for the local state, allows other `anneal` commands to connect
+    /// and have that member execute their changes.
     pub(crate) fn share_member(&self) {
         if let Some(embedded) = &self.embedded {
             embedded.share();
         }
     }
 
-    /// Allows the embedded member to start executing actions. Call this after the change has been
-    /// committed.
+    /// With local state, lets the member in this process start working on resources. Call this
+    /// after the command's change has been committed. Has no effect on a remote cluster.
     pub(crate) fn start_executing(&self) {
         if let Some(embedded) = &self.embedded {
             embedded.start_executing();
         }
     }
 
-    /// Awaits `response`. With an embedded cluster, Ctrl-C cancels only the wait, so that the
-    /// engine can still finish its running actions.
+    /// Awaits `response`. With local state, returns an error if the user presses Ctrl-C.
+    ///
+    /// Resource actions then run in this process. Catching the signal keeps the process alive, so
+    /// that those actions can finish.
     pub(crate) async fn unless_interrupted<T>(
         &self,
         response: impl Future<Output = T>,

@@ -23,8 +23,8 @@ use crate::{encryption_key, member_error, memory, output, providers};
 const DIRECTORY: &str = ".anneal";
 /// File in the state directory that holds the running member's address.
 const ADDRESS_FILE: &str = "address";
-/// Marker file in the state directory. If the file exists, other commands may use the running
-/// member to execute their changes.
+/// Marker file in the state directory, created by a long-running command such as `anneal ui`. The
+/// file tells other commands that they may use that process's member to execute their changes.
 const SHARED_FILE: &str = "shared";
 /// File whose presence marks an initialized data directory.
 const VERSION_FILE: &str = "VERSION";
@@ -39,11 +39,12 @@ const HEARTBEAT: Duration = Duration::from_millis(50);
 /// Minimum and maximum election timeout. See [`HEARTBEAT`].
 const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::from_millis(200));
 
-/// Maximum time to wait for a state directory from an older release to be upgraded to the newest
-/// feature level.
+/// How long a command waits for the embedded member to enable the newest features (raise its
+/// feature level). This step is needed if an older release created the local state.
 const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// Determines whether and when the embedded member executes actions.
+/// What a command needs from the member that the CLI runs in its own process for local state.
+/// Determines whether, and when, that member may read and change real objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// The embedded member serves reads and commits changes to its log, but creates, updates and
@@ -52,20 +53,22 @@ pub(crate) enum Purpose {
     /// The embedded member reads the actual state of objects, for example for a plan, but never
     /// creates, updates or deletes them.
     ReadObjects,
-    /// Execute actions immediately.
+    /// The embedded member starts creating, updating and deleting resources as soon as it is
+    /// running.
     Execute,
-    /// Commit a change first, and execute actions only after [`Embedded::start_executing`].
+    /// The embedded member accepts requests, but runs no actions until
+    /// [`Embedded::start_executing`] is called.
     ///
-    /// Otherwise, work left over from an earlier command could run before the change is committed.
-    /// That work might delete the stack that the command refers to, or resources that the change
-    /// would keep.
+    /// This lets a command commit its change before unfinished work from an earlier command
+    /// resumes. That work might otherwise delete the stack, or resources that the new change keeps.
     ChangeThenExecute,
 }
 
 impl Purpose {
-    /// Chooses whether the embedded member executes actions for a command that changes a stack.
-    /// Without `--wait`, the member starts no actions, because they would be interrupted when the
-    /// command exits.
+    /// Returns the `Purpose` for a command that changes a stack in local state.
+    ///
+    /// With `--wait`, the change is committed and then executed. Without `--wait`, the change is
+    /// only committed, because the process exits at once and would interrupt any action.
     pub(crate) fn for_wait_mode(wait_mode: WaitMode) -> Self {
         match wait_mode {
             WaitMode::UntilCommitted => Self::RequestOnly,
@@ -112,9 +115,9 @@ impl Embedded {
 
     /// Opens the embedded cluster, creating the state directory if necessary.
     ///
-    /// If another process is already running the member, this function connects to that member. If
-    /// `purpose` requires executing actions, that member must be [shared](Self::share). An unshared
-    /// member stops as soon as its own command finishes, which may happen at any moment.
+    /// If another command is already running the member, connects to that member. The other command
+    /// may exit at any moment and stop the member. A `purpose` that executes actions therefore
+    /// requires a long-running member that has been [shared](Self::share).
     pub(crate) async fn open_or_create(
         purpose: Purpose,
         templates: TemplateLimits,
@@ -142,8 +145,8 @@ impl Embedded {
     /// commands that run until the user stops them, such as `anneal ui`.
     pub(crate) fn share(&self) {
         if self.is_owned() {
-            // Ignore write errors. Without the marker file, other commands do not use this member,
-            // and report that the state directory is in use.
+            // A failed write is safe to ignore. Other commands then fail with a message that the
+            // state directory is in use, instead of sharing this member.
             let _ = std::fs::write(shared_file(), "");
         }
     }
@@ -153,8 +156,8 @@ impl Embedded {
         self.member.is_some()
     }
 
-    /// Returns `true` if the embedded member runs in another, long-lived process, such as `anneal
-    /// ui`, that lets other commands execute their changes on the member.
+    /// Returns `true` if this command uses a member that runs in another process, and may have that
+    /// member execute its changes. Only long-running commands such as `anneal ui` allow this.
     pub(crate) fn is_shared(&self) -> bool {
         self.is_shared
     }
@@ -164,17 +167,19 @@ impl Embedded {
         &self.address
     }
 
-    /// Allows a member opened with [`Purpose::ChangeThenExecute`] to start executing actions.
+    /// Lets the embedded member start working on resources. A member opened with
+    /// [`Purpose::ChangeThenExecute`] accepts requests, but runs no actions until this call.
     pub(crate) fn start_executing(&self) {
         let config = self.member.as_ref().map(|it| &it.context().config);
         if let Some(after) = config.and_then(|config| config.assigns_after.as_ref()) {
-            // `up` calls this method twice. The second call has no effect.
+            // `set` fails if execution has already started. Ignore that error, because `anneal up`
+            // calls this method twice.
             let _ = after.set(());
         }
     }
 
-    /// Shuts the member down after its running actions finish. A signal exits the process
-    /// immediately.
+    /// Waits for the member's running actions to finish, then shuts the member down. Ctrl-C or
+    /// SIGTERM during the wait exits the process immediately.
     pub(crate) async fn close(self) {
         let Some(member) = self.member else {
             return;
@@ -220,8 +225,9 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         Purpose::RequestOnly => config.capacity = 0,
         Purpose::ReadObjects | Purpose::Execute | Purpose::ChangeThenExecute => {
             config.assigns_after = (purpose != Purpose::Execute).then(Arc::default);
-            // Raise the feature level immediately, because there are no older members that the
-            // upgrade could lock out.
+            // Enable the newest features immediately. A cluster normally delays raising its feature
+            // level, because older releases cannot join afterwards. An embedded cluster has no
+            // older members.
             config.raise_level_after = Some(Duration::ZERO);
             // On shutdown, wait for running actions without a time limit. This cluster has no other
             // member that could resume an interrupted action, such as a migration script.
@@ -233,12 +239,13 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     // non-empty directory.
     write_gitignore();
     let member = member?;
-    // Remove any `shared` marker file that a killed process left behind.
+    // The `shared` file tells other commands that they may run their changes on this member. A
+    // killed process may have left the file behind, so remove it.
     let _ = std::fs::remove_file(shared_file());
     if purpose != Purpose::RequestOnly {
-        // The member raises the cluster's feature level (the version of the state machine's rules)
-        // after startup. Wait for that, so that the next request can use the newest features. The
-        // level is not raised if the cluster has other members.
+        // Shortly after startup, the member enables the newest features by raising the cluster's
+        // feature level. Wait for that step, because the next request may need those features. The
+        // member skips the step if the cluster has other members.
         member
             .replica()
             .wait_for_newest_level(LEVEL_UPGRADE_TIMEOUT)
@@ -277,8 +284,8 @@ fn is_busy(member: &Member) -> bool {
     let replica = member.replica();
     let has_running_actions =
         replica.read(|machine| machine.stacks().any(|stack| stack.running > 0));
-    // A member with zero capacity executes no actions, so it is never busy. Any action that the
-    // state lists as running was started by an earlier engine.
+    // The stored state may still list running actions from an earlier process. A member with zero
+    // capacity executes no actions, so such actions cannot be its own.
     has_running_actions && member.context().config.capacity > 0
 }
 
@@ -287,8 +294,8 @@ fn is_busy(member: &Member) -> bool {
 async fn exit_on_fatal_error(replica: Replica, stopped: impl Future<Output = ()>) {
     let reason = tokio::select! {
         reason = replica.failed() => reason,
-        // Drop the replica handle on shutdown, because the member's files are closed only after all
-        // handles are gone.
+        // The member is shutting down normally. Return to drop `replica`, because the member cannot
+        // close its files while this handle exists.
         () = stopped => return,
     };
     output::note(&format!(

@@ -15,8 +15,8 @@ pub(crate) fn take() {
     let Some(key) = env::var_os(VARIABLE) else {
         return;
     };
-    // Keep an empty value too: setting the variable signals intent to encrypt, so an empty key must
-    // be reported as an error.
+    // Save the value even if it is empty. A user who sets the variable expects encryption, so an
+    // empty key must cause an error later instead of disabling encryption.
     let _ = ENV_KEY.set(key.to_string_lossy().into_owned());
     #[allow(
         unsafe_code,

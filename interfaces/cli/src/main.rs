@@ -49,7 +49,7 @@ fn main() -> ExitCode {
     let code = run::run(std::env::args_os());
     // Ignore flush errors: the reader may already have closed the pipe.
     let _ = std::io::stdout().flush();
-    // Exit without running the storage library's destructors, because member threads may still be
-    // running.
+    // A normal exit would run RocksDB's static destructors while other threads may still be using
+    // the database. Exit without running them.
     signal_hook::low_level::exit(i32::from(code))
 }

@@ -29,10 +29,10 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 static SETTINGS: &[u8; 93] =
     b"narenas:2,dirty_decay_ms:500,muzzy_decay_ms:0,max_background_threads:1,cache_oblivious:false\0";
 
-/// Enables jemalloc's background thread for releasing memory.
+/// Makes jemalloc return freed memory to the kernel on a background thread.
 ///
-/// Without it, freed memory is released by whichever thread allocates next. After a large template,
-/// that takes tenths of a second and can delay a heartbeat.
+/// By default, the next thread that allocates does this work. After a large template is freed, the
+/// work takes tenths of a second, which is enough to delay a heartbeat.
 pub(crate) fn enable_background_purging() {
     if let Err(error) = tikv_jemalloc_ctl::background_thread::write(true) {
         tracing::debug!(%error, "cannot enable jemalloc's background thread; allocating threads will release memory");

@@ -7,12 +7,14 @@ use std::env;
 
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// Environment variable that tells a member's helper processes the open file limit from before the
-/// member raised it. The helper removes the variable before running the user's command.
+/// Environment variable that holds the original limit on open files.
+///
+/// A member raises its own limit, and passes the original value to the helper processes that run
+/// user commands. A helper unsets the variable before starting the command.
 const ORIGINAL_LIMIT_VARIABLE: &str = "ANNEAL_USUAL_OPEN_FILES";
 
-/// If a member started this process as a helper, lowers the open file limit to its value from
-/// before the member raised it. Must be the first call in `main`.
+/// Restores the original limit on open files in a member's helper process, which inherits the
+/// member's raised limit. Has no effect in other processes. Must be the first call in `main`.
 pub(crate) fn restore() {
     let original = env::var(ORIGINAL_LIMIT_VARIABLE)
         .ok()

@@ -11,8 +11,8 @@ use anneal_provider::{Companion, Registry};
 use anneal_provisioner::BuiltInProvisioners;
 use anneal_terraform::TerraformProviders;
 
-/// Returns a registry of all built-in providers. The providers start their helper processes
-/// (companions) by running this binary again under an internal name.
+/// Returns a registry of all built-in providers. Some providers need helper processes, which they
+/// start by re-executing this binary under an internal name.
 pub(crate) fn registry() -> Registry {
     let registry = built_in();
     #[cfg(feature = "openstack")]
@@ -35,8 +35,8 @@ pub(crate) fn warn(problem: &str) {
     crate::output::note(&format!("warning: {problem}"));
 }
 
-/// Returns a registry whose OpenStack provider can also act with the delegated permissions of
-/// Keystone users.
+/// Returns the built-in providers for a member that authenticates users with OpenStack Keystone.
+/// The OpenStack provider can then act on behalf of those users.
 #[cfg(feature = "openstack")]
 pub(crate) fn for_tenants_of(keystone: &anneal_openstack::Keystone) -> Registry {
     with_openstack(built_in(), OpenStackProvider::with_keystone(keystone))

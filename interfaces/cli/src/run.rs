@@ -134,11 +134,11 @@ fn rewrite_terraform_flags(mut arguments: Vec<OsString>) -> Vec<OsString> {
     arguments
 }
 
-/// Returns whether `word` is one of the [`TERRAFORM_FLAGS`], or a close misspelling for which clap
-/// can suggest the right flag.
+/// Returns whether `word` is one of the [`TERRAFORM_FLAGS`]. Near misses count too, so that clap
+/// can suggest the correct spelling.
 ///
-/// A doubled first letter does not count as a misspelling: `-pparallelism` is the short flag `-p`
-/// with the value `parallelism`.
+/// The exception is a doubled first letter. `-pparallelism` is not a typo of `-parallelism`, but
+/// the short flag `-p` with the value `parallelism`.
 fn is_terraform_flag(word: &str) -> bool {
     TERRAFORM_FLAGS.iter().any(|flag| {
         word.get(..2) == flag.get(..2)
@@ -147,8 +147,10 @@ fn is_terraform_flag(word: &str) -> bool {
     })
 }
 
-/// Rewrites `-switch=true` to `-switch`. Returns `false` if the caller should drop `word` because
-/// it sets a default value, as `-switch=false` does.
+/// Converts a Terraform-style boolean flag for clap: `-flag=true` becomes `-flag`.
+///
+/// Returns whether to keep `word` in the arguments. `-flag=false` and `-get=true` only restate a
+/// default, so they are dropped.
 fn rewrite_switch(word: &mut OsString) -> bool {
     match word.to_str().and_then(|word| word.split_once('=')) {
         Some(("-get", "true")) => return false,
@@ -172,8 +174,8 @@ fn adjust_exit_code(code: u8, arguments: &[OsString]) -> u8 {
 /// Finds the top-level subcommand, even if the arguments do not parse.
 fn subcommand_name(arguments: &[OsString]) -> Option<String> {
     let root = Cli::command();
-    // Skip the word after each root flag. Every root flag takes a value, and the value could be
-    // mistaken for a subcommand.
+    // Every top-level flag takes a value, which may look like a subcommand, as in `anneal
+    // --namespace plan up`. Recognize these flags, so that the loop can skip their values.
     let is_flag = |word: &OsString| {
         root.get_arguments().any(|flag| {
             let long = flag.get_long().map(|long| format!("--{long}"));
@@ -235,7 +237,8 @@ fn execute(mut cli: Cli) -> Outcome {
         .build()
         .map_err(|error| Failure::new(format!("cannot start the runtime: {error}")))?;
     let outcome = runtime.block_on(cli.command.run(&ctx));
-    // Threads blocked on a terminal or an unresponsive peer must not delay process exit.
+    // Do not wait for the runtime's threads. A thread may be blocked on the terminal or on an
+    // unresponsive peer, and would delay the exit.
     runtime.shutdown_background();
     outcome
 }

@@ -60,8 +60,8 @@ impl TemplateBundle {
         Self::without_includes(Text::new("(no template)", ""), inputs)
     }
 
-    /// Loads the environments and parameters for a document that is not a template. Such a document
-    /// has no includes to resolve.
+    /// Bundles `document` with the environments and parameters in `inputs`, without searching the
+    /// document for included files. Use this for a document that is not a template.
     pub(crate) fn without_includes(document: Text, inputs: &TemplateInputs) -> Outcome<Self> {
         let empty = Text::new(document.name.clone(), "{}");
         let bundle = Self::load_for_document(empty, Path::new("."), inputs)?.into_bundle()?;
@@ -137,7 +137,8 @@ impl TemplateBundle {
 }
 
 impl LoadedInputs {
-    /// Prints any problems, and returns the inputs unless a problem is an error.
+    /// Prints the warnings and errors found while loading. Fails if any error was found, and
+    /// otherwise returns the loaded inputs.
     pub(crate) fn into_bundle(self) -> Outcome<TemplateBundle> {
         if self.problems.is_empty() {
             return Ok(self.bundle);
@@ -220,8 +221,8 @@ fn is_remote(reference: &str) -> bool {
     schemes.iter().any(|scheme| reference.starts_with(scheme))
 }
 
-/// Warns about parameters given twice with different values, which Heat's client would treat as a
-/// list.
+/// Warns about each parameter that was given several times with different values. Anneal uses the
+/// last value, whereas the OpenStack Heat client would combine the values into a list.
 fn duplicate_parameter_warnings(parameters: &[(String, String)]) -> Vec<v1::Problem> {
     let mut last = BTreeMap::new();
     let mut twice = BTreeSet::new();

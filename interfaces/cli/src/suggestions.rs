@@ -10,7 +10,8 @@ use clap::{Command, CommandFactory};
 
 use crate::command::Cli;
 
-/// Commands and flags from other tools, with the tip to print for each group.
+/// Tips for users who type a command or flag from another tool. Each entry pairs a list of such
+/// words with the tip to print.
 const TIPS: &[(&[&str], &str)] = &[
     (
         &["diff", "--dry-run"],
@@ -100,8 +101,8 @@ const TIPS: &[(&[&str], &str)] = &[
     ),
 ];
 
-/// Command groups to which [`TIPS`] apply, besides the top level. In other groups, a word such as
-/// `delete` does not refer to a stack.
+/// [`TIPS`] are offered for unknown subcommands of `anneal`, `anneal stack` and `anneal resource`.
+/// Elsewhere the tips would mislead, because a word such as `delete` does not refer to a stack.
 const STACK_GROUPS: [&str; 2] = ["stack", "resource"];
 
 /// Groups of verbs with the same meaning. If the user types a verb that is not a subcommand, a
@@ -113,7 +114,8 @@ const SYNONYMS: &[&[&str]] = &[
     &["create", "add", "new"],
 ];
 
-/// A spelling suggestion tolerates one typing error for every this many characters.
+/// Number of characters per tolerated typo in a "did you mean" suggestion. For example, a word of 8
+/// characters may contain 2 typos.
 const CHARACTERS_PER_TYPO: usize = 4;
 
 /// Rewrites `help stack show` and `stack help` to the equivalent `--help` invocations.
@@ -150,8 +152,8 @@ pub(crate) fn with_tip(mut error: Error) -> Error {
             error.remove(ContextKind::SuggestedSubcommand);
             subcommand_tip(&Cli::command(), &command_path(&error), &word)
         }
-        // Offer a tip only for an unknown flag. An unexpected positional argument may be an
-        // ordinary name that happens to match another tool's command.
+        // Clap reports unknown flags and extra positional arguments in the same way. Give a tip
+        // only for flags: a positional `diff` may be an ordinary name, not another tool's command.
         None => unknown(ContextKind::InvalidArg)
             .filter(|word| word.starts_with('-'))
             .and_then(|word| tip(&word).map(String::from)),
@@ -174,7 +176,8 @@ fn command_path(error: &Error) -> Vec<OsString> {
     names.map(OsString::from).collect()
 }
 
-/// Suggests what to type instead of the unknown subcommand `word` of the group at `path`.
+/// Returns a tip for the unknown subcommand `word`. `path` holds the preceding subcommands. For
+/// `anneal stack ls`, `path` is `["stack"]` and `word` is `ls`.
 fn subcommand_tip(tree: &Command, path: &[OsString], word: &str) -> Option<String> {
     let group = command_at(tree, path)?;
     let visible = group.get_subcommands().filter(|it| !it.is_hide_set());
@@ -201,8 +204,8 @@ fn subcommand_tip(tree: &Command, path: &[OsString], word: &str) -> Option<Strin
         .or_else(|| misspelled(word, &names).map(sibling))
 }
 
-/// Suggests the right command if `word` was typed at the wrong level, but exists at the top level
-/// or in one of the [`STACK_GROUPS`].
+/// Suggests the full command if `word` exists elsewhere in the command tree, such as `anneal stack
+/// list` for `anneal list`. Searches the top level and the [`STACK_GROUPS`].
 fn misplaced(tree: &Command, word: &str) -> Option<String> {
     let has_word = |group: &Command| group.find_subcommand(word).is_some();
     if has_word(tree) {
@@ -213,7 +216,8 @@ fn misplaced(tree: &Command, word: &str) -> Option<String> {
     Some(format!("did you mean: anneal {group} {word}"))
 }
 
-/// Returns the name that `word` abbreviates or misspells.
+/// Returns the entry of `names` that the user most likely meant by `word`. A name qualifies if it
+/// starts with `word`, or differs by only a few typos.
 fn misspelled<'a>(word: &str, names: &[&'a str]) -> Option<&'a str> {
     let distance = |name: &&str| strsim::damerau_levenshtein(word, name);
     let tolerated = (word.chars().count() / CHARACTERS_PER_TYPO).max(1);

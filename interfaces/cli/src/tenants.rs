@@ -1,5 +1,6 @@
-//! Authenticates Keystone users: maps their roles to Anneal roles and delegates their permissions
-//! through trusts.
+//! Authenticates users of Keystone, OpenStack's identity service, and maps their roles to Anneal
+//! roles. A Keystone trust, which is a delegation of permissions, lets Anneal act on a user's
+//! behalf.
 //!
 //! The Keystone protocol itself is implemented in the OpenStack provider.
 
@@ -16,7 +17,8 @@ use serde_json::json;
 const ADMIN_ROLE: &str = "admin";
 /// Keystone roles that may change a project's stacks, as in Heat. Other roles get read-only access.
 const OPERATOR_ROLES: [&str; 5] = ["admin", "manager", "member", "_member_", "heat_stack_owner"];
-/// Keystone role that Heat assigns to servers. This role grants no access.
+/// The Keystone role that OpenStack Heat gives to the accounts used by a stack's virtual machines.
+/// Anneal grants this role no access.
 const SERVER_ROLE: &str = "heat_stack_user";
 
 /// Identity source for the users of an OpenStack cloud.

@@ -20,7 +20,7 @@ use tonic::{Code, Request, Response, Status, Streaming};
 type RpcResult<T> = Result<Response<T>, Status>;
 type ReplyStream<T> = Pin<Box<dyn Stream<Item = Result<T, Status>> + Send>>;
 
-/// A scripted step of a watch stream.
+/// An instruction in a test's script that tells the fake member what to do next on a watch stream.
 #[derive(Debug, Clone)]
 pub(crate) enum WatchStep {
     Reply(Box<v1::WatchReply>),

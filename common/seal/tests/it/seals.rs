@@ -118,8 +118,8 @@ fn processes_sharing_a_directory_decrypt_each_others_data() {
     );
     assert!(stranger.unseal(b"row", sealed.clone()).is_err());
 
-    // Each process has its own key file. After `other` rotates its master key, the first process
-    // must still be able to decrypt its data with the old master key.
+    // `one` and `other` simulate two processes with separate key files. Rotating the master key of
+    // `other` must not affect the file of `one`, which still opens with the old master key.
     assert!(
         other
             .renew(&master('c'))

@@ -117,8 +117,8 @@ impl Authority {
         to_issued(&certificate, &key)
     }
 
-    /// Verifies a newly signed certificate against the CA. A third-party CA may have names or
-    /// constraints that the certificate violates.
+    /// Checks that a certificate that this CA has just signed passes TLS verification. Verification
+    /// can fail if the CA was created with another tool, for example because of name constraints.
     fn verify(&self, certificate: &CertificateDer<'_>) -> Outcome {
         let mut roots = RootCertStore::empty();
         let checked = roots.add(self.certificate.clone()).and_then(|()| {

@@ -281,8 +281,8 @@ async fn alarms(ctx: &CliContext, client: &Client, args: &Alarms) -> Outcome {
     let status = status.map_err(failure)?;
     let unreachable_members = monitoring::describe_unreachable(&status);
     if matches!(ctx.format(), OutputFormat::Table) && !status.alarms.is_empty() {
-        // Do not use a table: cells are truncated, and an alarm's text ends with the recommended
-        // action.
+        // Print alarms as plain text. A table truncates long cells, which would cut off the advice
+        // at the end of each alarm.
         let mut out = Out::new();
         for alarm in &status.alarms {
             out.text(&monitoring::alarm(alarm))?;

@@ -42,8 +42,8 @@ _anneal_names() {
     compadd -a names
 }
 "#;
-/// Text substitution for the generated Zsh script, which replaces the default completer with name
-/// completion for stack and resource arguments.
+/// A `(search, replacement)` pair for the Zsh script that clap generates. The replacement makes
+/// stack and resource arguments complete with `_anneal_names` instead of Zsh's default completer.
 const ZSH_SUBSTITUTION: (&str, &str) = (":_default'", ":_anneal_names'");
 
 /// Fish rule that completes stack and resource names.
@@ -145,7 +145,8 @@ async fn print_names(ctx: &CliContext, words: &[String]) -> Outcome {
     .await
 }
 
-/// Fetches the first page of names, which is enough for interactive completion.
+/// Fetches stack or resource names for shell completion. Reads only the first page of results,
+/// which is enough at a prompt.
 async fn names(ctx: &CliContext, client: &Client, next: ExpectedName) -> Outcome<Vec<String>> {
     let names = match next {
         ExpectedName::Stack => {
@@ -187,7 +188,8 @@ fn next(words: &[String]) -> Option<ExpectedName> {
             let takes_separate_value =
                 flag.get_action().takes_values() && !flag.is_require_equals_set();
             if takes_separate_value && !word.contains('=') {
-                // If no value follows, the user is completing the flag's value.
+                // Skip the flag's value. If the value is missing, the user is typing it now, so
+                // offer no stack or resource names.
                 words.next()?;
             }
         } else if word == "=" {

@@ -90,7 +90,7 @@ impl Check {
     }
 }
 
-/// Runs a member's startup checks, stopping before the data directory is opened.
+/// Validates `settings` as `anneal serve` does at startup, but without opening the data directory.
 async fn check_startup(settings: &Settings) -> Outcome {
     let command = ["anneal", "serve"].into_iter().map(Into::into);
     let cli = Cli::try_parse_from(command.chain(settings.to_flags()));

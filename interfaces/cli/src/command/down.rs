@@ -82,9 +82,9 @@ impl Down {
             // Accept `anneal down stack.yaml` as the counterpart of `anneal up stack.yaml`.
             (Some(name), _) => existing_stack_name(ctx, client, name.clone()).await,
             (None, Some(file)) => default_stack_name(Path::new(file)),
-            // No stack was specified. On a remote cluster, derive the name from the default
-            // template, because the cluster's only stack may belong to another user. Local state
-            // needs no such care, because all its stacks belong to this directory.
+            // No stack was named. The fallback in the next arm picks the only existing stack, which
+            // is safe for local state. On a remote cluster, that stack may belong to another user,
+            // so prefer the name derived from `anneal.yaml`.
             (None, None) if ctx.has_endpoints() && Path::new(DEFAULT_TEMPLATE).exists() => {
                 default_stack_name(Path::new(DEFAULT_TEMPLATE))
             }

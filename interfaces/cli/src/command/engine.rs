@@ -88,8 +88,8 @@ impl List {
 
 impl Forget {
     async fn run(self, ctx: &CliContext) -> Outcome {
-        // `--wait` is accepted but ignored. The host is forgotten as soon as the request is
-        // committed. Each affected stack then recreates its resources independently.
+        // Ignore `--wait`, because this command has no work to wait for. The host is marked as lost
+        // once the request commits. Each affected stack then recreates its resources on its own.
         let _ = self.wait;
         ctx.with_session(Purpose::RequestOnly, async |client| {
             let reply = client

@@ -17,9 +17,9 @@ use crate::context::{CliContext, Session};
 use crate::exit::Outcome;
 use crate::output::{self, text};
 
-/// Maximum size, in bytes, of a template whose resource names are compared with those of the
-/// existing stack. The comparison parses the template a second time, which would slow down every
-/// `up` of a larger template.
+/// Size, in bytes, above which the CLI does not check whether a template belongs to a different
+/// stack. The check parses the template an extra time, which would slow down every `anneal up` of a
+/// large template.
 const MAX_COMPARED_TEMPLATE_BYTES: usize = 8 << 20;
 
 /// The reason to suspect that a template was submitted to the wrong stack.
@@ -73,8 +73,8 @@ pub(super) async fn confirm_template(
     else {
         return Ok(());
     };
-    // The resource names in the template and the stack differ, but the resources may only have been
-    // renamed. Request a plan to check whether any resource would really be deleted.
+    // The template's resource names do not match the stack's. This is harmless if the resources
+    // were only renamed. Compute a plan, and warn only if the plan deletes a resource.
     let fetched = session.unless_interrupted(request.fetch(&session.client));
     let plan = match fetched.await? {
         Ok(plan) if plan.summary.delete > 0 => plan,
@@ -96,9 +96,11 @@ pub(super) async fn confirm_template(
     Ok(())
 }
 
-/// Warns if the template would remove every resource of the stack, or seems to belong to another
-/// project. `deleted` is the number of resources that the plan deletes. If that number is 0, no
-/// warning is printed.
+/// Warns if the user may have picked the wrong template for the stack: the template would remove
+/// every resource, or seems to belong to another project.
+///
+/// `deleted` is the number of resources that the plan deletes. A plan without deletions never
+/// causes a warning.
 pub(super) async fn warn_about_template(
     ctx: &CliContext,
     session: &Session,
@@ -136,9 +138,10 @@ fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) 
     }
 }
 
-/// Detects a template that may be meant for another stack, by comparing its top-level resource
-/// names with those of the existing stack. Returns `None` on errors, which are reported later when
-/// the template is submitted.
+/// Checks whether the template seems to belong to a different stack, by comparing the top-level
+/// resource names of the template and the stack.
+///
+/// Returns `None` if the check itself fails. Submitting the template then reports the error.
 async fn find_mismatch(
     client: &Client,
     request: &PlanRequest,
@@ -148,8 +151,8 @@ async fn find_mismatch(
     if template.len() > MAX_COMPARED_TEMPLATE_BYTES {
         return None;
     }
-    // Fetch only the first page of the stack's resources. That sample is large enough to judge
-    // whether the template belongs to this stack.
+    // Compare the template with only the first page of the stack's resources. A sample is enough to
+    // tell whether the names mostly match.
     let mut pages = client.list_resources(request.stack(), Read::default(), true);
     let page = pages.next().await.ok()??;
     let names = page.iter().filter(|resource| resource.phase != "unwanted");
@@ -165,8 +168,8 @@ async fn find_mismatch(
     let kept = existing.iter().filter(|name| declared.contains_key(**name));
     let kept = kept.count();
     let is_unrelated = kept * 2 < existing.len() && kept * 2 < declared.len();
-    // If most resource names differ, the template may be meant for another stack. Report this only
-    // if the stack name was derived from the file name, because an operator who typed the name
-    // chose the stack deliberately.
+    // Most names differ if `is_unrelated` is set, so the template may be meant for another stack.
+    // Trust a stack name that the user typed. Warn only if the name was derived from the template's
+    // path.
     (is_unrelated && request.named_after.is_some()).then_some(Mismatch::Unrelated)
 }

@@ -6,8 +6,8 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 
-/// The clap ID of the global `--namespace` argument. `Namespaces` defines a repeatable flag with
-/// the same ID, so that clap uses that flag instead of the global flag.
+/// The clap ID of `--namespace`. The global flag takes a single value, but `Namespaces` needs
+/// several. Defining a flag with the same ID overrides the global flag.
 const NAME: &str = "namespace";
 
 /// The namespaces given on the command line, not yet validated.

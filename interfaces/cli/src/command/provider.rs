@@ -115,8 +115,8 @@ fn first_sentence(text: &str) -> &str {
 }
 
 impl Schema {
-    /// Fetches resource type schemas. The result is not always filtered: even if the user named a
-    /// single type, the list may contain other types besides that type.
+    /// Fetches the schemas of resource types. If the user asked for a single type, the result may
+    /// include other types too, so the caller must filter the list.
     async fn types(&self, ctx: &CliContext) -> Outcome<Vec<v1::ProviderType>> {
         match (&self.provider, &self.kind) {
             (Some(requirement), None) => LocalProvider::resolve(requirement).await?.types().await,

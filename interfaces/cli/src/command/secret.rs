@@ -16,8 +16,8 @@ use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{self, Out, text};
 
-/// Maximum number of bytes read from standard input, in case the input never ends. The members'
-/// size limit for a secret is far lower, so a value that is truncated here is rejected, not stored.
+/// Maximum number of bytes to read from standard input, which may be endless. A truncated secret is
+/// never stored: the server has a much lower size limit, and rejects the value.
 const MAX_INPUT_BYTES: u64 = 1 << 20;
 
 /// Subcommands of `anneal secret`.

@@ -335,8 +335,8 @@ impl Serve {
     }
 }
 
-/// Enables Keystone authentication in `config`, and returns providers that act with each user's
-/// delegated permissions.
+/// Configures the member to authenticate users with Keystone, OpenStack's identity service. Returns
+/// resource providers that call OpenStack with the permissions that each user has delegated.
 #[cfg(feature = "openstack")]
 fn enable_keystone(cloud: &str, config: &mut Config) -> Outcome<Registry> {
     let keystone = Keystone::from_cloud(cloud);

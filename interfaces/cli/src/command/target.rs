@@ -25,8 +25,11 @@ pub(super) struct Target {
 }
 
 impl Target {
-    /// Resolves the positional argument `name` and the `--file` flag. Without `--file`, a template
-    /// path is accepted in place of the stack name.
+    /// Determines the template file and the stack name from the positional argument `name` and the
+    /// `--file` flag.
+    ///
+    /// `name` is normally the stack name. Without `--file`, `name` may instead be a template path,
+    /// such as `web.yaml`.
     pub(super) async fn resolve(
         ctx: &CliContext,
         mut name: Option<String>,
@@ -76,7 +79,8 @@ pub(crate) fn is_template(name: &str) -> bool {
     has_template_extension(name) && Path::new(name).is_file()
 }
 
-/// Returns `true` if `argument` can only be a stack name, and no default template exists.
+/// Returns `true` if the command names a stack but has no template to submit: `argument` is not a
+/// file or a template name, and `anneal.yaml` does not exist.
 pub(super) fn is_stack_without_template(argument: &str) -> bool {
     !has_template_extension(argument)
         && !Path::new(argument).is_file()
@@ -96,7 +100,8 @@ fn missing_template(path: &str) -> Failure {
     Failure::Usage(format!("template file {path} does not exist\n  {hint}"))
 }
 
-/// Suggests the sibling of the missing `path` that has the closest name and satisfies `fits`.
+/// Builds a "did you mean" hint for a `path` that does not exist. Picks the most similar name in
+/// the same directory, among the entries that `fits` accepts.
 pub(super) fn did_you_mean(path: &str, fits: impl Fn(&Path) -> bool) -> Option<String> {
     let path = Path::new(path);
     let name = path.file_name()?.to_str()?;
@@ -127,8 +132,8 @@ pub(super) async fn existing_stack_name(
 }
 
 async fn stack_exists(ctx: &CliContext, client: &Client, name: &str) -> Outcome<bool> {
-    // `name` may be a path such as `sites/web.yaml`. No stack can have an invalid name, so skip the
-    // request.
+    // `name` may be a path such as `sites/web.yaml`, which is not a valid stack name. Such a stack
+    // cannot exist, so do not ask the cluster.
     if check_name("stack name", name).is_err() {
         return Ok(false);
     }
@@ -162,8 +167,11 @@ pub(super) async fn only_stack_name(ctx: &CliContext, client: &Client) -> Outcom
     }
 }
 
-/// Returns `true` if `name` looks like a template path but is the name of an existing stack.
-/// Earlier releases treated such an argument as the stack name and deployed `anneal.yaml`.
+/// Returns `true` if an argument that looks like a file, such as `web.yaml`, must be treated as a
+/// stack name.
+///
+/// Earlier releases read the argument as a stack name, and deployed `anneal.yaml` to that stack.
+/// That behavior is kept if both the stack and `anneal.yaml` exist.
 async fn is_legacy_stack_name(ctx: &CliContext, name: &str) -> Outcome<bool> {
     Ok(Path::new(DEFAULT_TEMPLATE).exists() && is_existing_stack(ctx, name).await?)
 }
@@ -211,8 +219,8 @@ pub(crate) fn default_stack_name(file: &Path) -> Outcome<String> {
     Ok(name)
 }
 
-/// Describes, for messages, where [`default_stack_name`] gets the stack name: the directory for
-/// `anneal.yaml`, and otherwise the file itself.
+/// Returns a phrase that tells the user where [`default_stack_name`] took the stack name from. The
+/// phrase is "the directory of FILE" for `anneal.yaml`, and the file's path for any other template.
 pub(super) fn name_origin(file: &Path) -> String {
     match file.ends_with(DEFAULT_TEMPLATE) {
         true => format!("the directory of {}", file.display()),

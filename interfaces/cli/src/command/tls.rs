@@ -174,8 +174,10 @@ pub(crate) fn hidden_connection_args() -> Vec<Arg> {
         .collect()
 }
 
-/// Rejects the `--tls-*` flags. A user who passes `--tls-ca` here intends to select the signing CA,
-/// so silently ignoring the flag would sign with the wrong CA.
+/// A clap value parser that always fails, to reject the `--tls-*` flags in `anneal tls`.
+///
+/// A user may pass `--tls-ca` expecting to select the signing CA. Ignoring the flag would silently
+/// sign with a different CA.
 fn reject_tls_flag(_: &str) -> Result<PathBuf, String> {
     Err(
         "this flag applies only to cluster connections; use --ca-cert and --ca-key to select the \

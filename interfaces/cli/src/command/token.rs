@@ -183,9 +183,10 @@ impl Create {
     }
 }
 
-/// Warns if a grant allows changing stacks in a namespace that has no policy, for example because
-/// the namespace is misspelled. Warns only if other namespaces do have policies, as on a shared
-/// cluster.
+/// Warns if a new token may change stacks in a namespace that no policy restricts. A misspelled
+/// namespace is a possible cause.
+///
+/// Prints no warning if the cluster uses no policies at all.
 fn warn_about_missing_policies(grants: &[v1::Grant], namespaces: &[v1::NamespaceInfo]) {
     let restricted = || namespaces.iter().filter(|it| it.policy.is_some());
     if restricted().next().is_none() {

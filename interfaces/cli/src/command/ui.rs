@@ -19,7 +19,8 @@ use crate::output::{self, Out};
 
 /// Program that opens a file or URL in the user's default browser.
 pub(super) const OPENER: &str = "xdg-open";
-/// How long to keep the redirect file, so that a browser that is still starting can read it.
+/// The browser is opened on a temporary file that redirects to the web UI. This is how long the
+/// browser gets to start and read that file before the file is deleted.
 const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
 
 /// Arguments of `anneal ui`.

@@ -140,8 +140,8 @@ async fn refresh_and_wait(
     wait_mode: WaitMode,
 ) -> Outcome {
     warn_about_other_stacks(session, stack).await;
-    // With local state, let the embedded engine start work now. The drift check below needs that
-    // engine to read the objects.
+    // With local state, the member in this process has not run any actions yet. Let the member
+    // start now, because the drift check below needs it to read the objects.
     session.start_executing();
     let started = Instant::now();
     let goal = Goal::Converged {
@@ -162,9 +162,8 @@ async fn refresh_and_wait(
     }
     if !change.changed
         && let Some(converged) = converged_already(&session.client, stack, reply.revision).await?
-        // Before reporting "No changes", confirm from the events that no resource was changed. Even
-        // with an unchanged template, a data source may have returned a new value and caused
-        // updates.
+        // An unchanged template can still cause updates, if a data source returns a new value.
+        // Report "No changes" only if the events show that no resource changed.
         && is_untouched_since(&session.client, stack, reply.index).await
     {
         let headline = match refreshed.is_incomplete {

@@ -195,7 +195,8 @@ fn check(
     }
 }
 
-/// Builds the submission that a member would receive for these inputs.
+/// Converts `bundle` to the server-side form of a submission, so that the template can be validated
+/// locally as a member would validate it.
 fn received(bundle: &TemplateBundle, stack: &str, namespace: &str) -> ReceivedSubmission {
     let text = |text: &anneal_client::Text| SubmittedFile {
         name: text.name.clone(),

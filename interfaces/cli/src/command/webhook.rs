@@ -18,8 +18,8 @@ use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{Out, note, text};
 
-/// Maximum number of bytes read for a URL or signing key, in case the input never ends. The
-/// members' own limits are far lower, so a truncated value is rejected.
+/// Maximum number of bytes to read for a URL or a signing key, because the input may be endless. A
+/// truncated value is never used: the server has much lower limits, and rejects the value.
 const MAX_INPUT_BYTES: u64 = 64 * 1024;
 
 /// Subcommands of `anneal webhook`.

@@ -12,9 +12,11 @@ use anneal_hcl_config::address::InstanceAddress;
 use crate::address::shell_argument;
 use crate::output::{classify, text};
 
-/// Maximum number of causes shown. For the rest, the output refers to `anneal stack resources`.
+/// Maximum number of distinct errors printed for a failed stack. If the stack has more, the user is
+/// told to run `anneal stack resources`.
 const MAX_LISTED_CAUSES: usize = 20;
-/// Maximum number of resources listed for each cause.
+/// Maximum number of resource names printed for a group of resources that failed with the same
+/// error.
 const MAX_LISTED_NAMES: usize = 5;
 
 /// Failed resources grouped by cause, in order of first appearance.
@@ -26,7 +28,8 @@ pub(super) struct FailureReport {
     undeleted: Option<String>,
     /// Number of resources with an action that needs approval.
     held: usize,
-    /// Whether any resource is blocked for a reason other than a missing approval.
+    /// Whether any resource has a real failure, as opposed to only waiting for an operator's
+    /// approval.
     has_failures: bool,
     /// Time of the first scheduled retry.
     next_retry_ms: Option<u64>,
@@ -40,12 +43,13 @@ struct FailureCause {
 }
 
 impl FailureReport {
-    /// Collects the blocking resources of a stack that cannot make progress.
+    /// Builds the report for a stuck stack by listing its resources and keeping those that prevent
+    /// progress.
     pub(super) async fn of_stack(client: &Client, stack: &StackName) -> Self {
         let mut failures = Self::default();
         let mut pages = client.list_resources(stack, Read::default(), true);
-        // Ignore listing errors: the stack's failure is reported anyway, and `stack events` has the
-        // details.
+        // If listing fails, return the resources found so far. The user is still told that the
+        // stack failed, and can find the details with `anneal stack events`.
         while let Ok(Some(page)) = pages.next().await {
             for resource in page.into_iter().filter(is_stuck) {
                 failures.add_resource(resource);
@@ -163,11 +167,11 @@ impl FailureReport {
     }
 }
 
-/// Returns the failure reason of a Terraform resource, without the attempt count at its start.
-/// Returns `None` for other resources, and for reasons without a count.
+/// Removes the leading attempt count from a Terraform resource's failure message. Returns `None`
+/// for other resources, or if the message has no count.
 ///
-/// The count would wrongly suggest that a failed provisioner ran several times. The provisioner
-/// runs only once, but the later checks of its outcome also count as attempts.
+/// The count is misleading for a failed provisioner. The provisioner runs only once, but each later
+/// check of its result is counted as another attempt.
 fn without_attempts(resource: &v1::Resource) -> Option<String> {
     InstanceAddress::from_resource_name(&resource.name)?;
     let count = resource.reason_details.first();

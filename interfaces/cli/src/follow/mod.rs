@@ -37,10 +37,12 @@ use tracker::{ChangeTracker, RevisionEffect};
 
 /// Interval at which the running actions are polled for the progress display.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
-/// Timeout for polling the running actions. No events are processed during a poll.
+/// Timeout for the request that lists the running actions for the progress display. Kept short,
+/// because the CLI handles no events while it waits for the response.
 const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// Timeout for fetching the events that were missed during the wait.
+/// After waiting for a change, the CLI fetches any stack events that it missed. This is the time
+/// limit for that fetch.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// A committed change to a stack.
@@ -50,14 +52,15 @@ pub(crate) struct CommittedChange<'a> {
     pub(crate) id: u64,
     /// The stack's revision after the change.
     pub(crate) revision: u64,
-    /// Log index of the change itself. The actions that it causes are logged at later indexes.
+    /// Index of the Raft log entry that recorded the request. The resulting creates, updates and
+    /// deletes follow in later entries.
     pub(crate) index: u64,
     /// `false` if the request was a no-op.
     pub(crate) changed: bool,
     /// Describes the change in the output, such as `created` or `paused`.
     pub(crate) verb: &'static str,
-    /// Whether to check for drift before reporting convergence, if the change looked up external
-    /// objects. These are existing objects that Anneal reads but does not manage.
+    /// Whether to run a final drift check before reporting success. The check runs only if the
+    /// change read external objects, which the stack uses but does not manage.
     pub(crate) refresh_external: bool,
     /// When deleting a stack, an event stream that was opened before the request was sent. A stream
     /// opened later could miss the events, which are deleted with the stack.
@@ -65,7 +68,8 @@ pub(crate) struct CommittedChange<'a> {
 }
 
 impl<'a> CommittedChange<'a> {
-    /// Creates a change from the reply to a stack or resource operation.
+    /// Builds a `CommittedChange` from the cluster's reply to an operation such as pause or retry.
+    /// `verb` names the operation in the output, such as `paused`.
     pub(crate) fn from_reply(
         stack: &'a StackName,
         reply: v1::ChangeReply,
@@ -83,7 +87,7 @@ impl<'a> CommittedChange<'a> {
         }
     }
 
-    /// Creates a change from the reply to a template submission.
+    /// Builds a `CommittedChange` from the cluster's reply to a submitted template.
     pub(crate) fn submitted(stack: &'a StackName, reply: &v1::SubmitReply) -> Self {
         Self {
             stack,
@@ -97,7 +101,8 @@ impl<'a> CommittedChange<'a> {
         }
     }
 
-    /// Attaches the watch opened by [`watch_before_delete`].
+    /// Stores the event stream from [`watch_before_delete`], so that the deletion's events can be
+    /// printed even after the stack is gone.
     pub(crate) fn with_watch(self, deletion_watch: Option<Watch>) -> Self {
         Self {
             deletion_watch,
@@ -105,15 +110,19 @@ impl<'a> CommittedChange<'a> {
         }
     }
 
-    /// Returns `true` if `id` belongs to a different stack that has since been created with the
-    /// same name.
+    /// Returns `true` if `id` is not the id of the stack that was changed. This happens if the
+    /// stack was deleted and recreated under the same name. An unknown id (0) never counts as
+    /// different.
     fn is_other_stack(&self, id: u64) -> bool {
         self.id > 0 && id > 0 && id != self.id
     }
 }
 
-/// Opens a watch before a stack is deleted. The stack and its events may otherwise be gone before
-/// the wait begins.
+/// Subscribes to the events of a stack that is about to be deleted. Returns `None` if the command
+/// will not wait for the deletion.
+///
+/// Call this before sending the delete request. The events are deleted with the stack, so a later
+/// subscription could miss them.
 pub(crate) async fn watch_before_delete(
     client: &Client,
     stack: &StackName,
@@ -137,7 +146,7 @@ enum WaitResult {
     Reached(Box<v1::Stack>),
     /// The change failed and the stack was rolled back.
     RolledBack(Box<v1::Stack>),
-    /// The goal was reached, and a newer revision has been submitted since.
+    /// The awaited revision converged, but the stack has already received a newer revision.
     ReachedThenRevised,
     /// Another change was submitted before the goal was reached. Holds a description of that
     /// change.
@@ -167,11 +176,15 @@ pub(crate) async fn finish_change(
     finish_with_goal(ctx, session, change, goal, wait_mode).await
 }
 
-/// Whether the stack was being deleted before an operation such as `resource retry`, and the watch
-/// on that deletion. For such a stack, the command waits for the deletion instead of convergence.
+/// Tells a command such as `anneal resource retry` whether to wait for the stack's deletion instead
+/// of its convergence.
+///
+/// The flag is `true` if the stack was already being deleted before the command's request. The
+/// `Watch` then streams the events of that deletion.
 pub(crate) struct DeletionState(bool, Option<Watch>);
 
-/// Checks whether the stack is being deleted, and opens a watch if so.
+/// Checks whether the stack is being deleted. If so, and the command will wait, subscribes to the
+/// stack's events before they are deleted too.
 pub(crate) async fn deletion_state(
     client: &Client,
     stack: &StackName,
@@ -184,8 +197,10 @@ pub(crate) async fn deletion_state(
     })
 }
 
-/// Reports a resource operation such as `retry` or, with `--wait`, waits for the stack to converge
-/// or be deleted.
+/// Finishes a command such as `anneal resource retry` after its request was committed.
+///
+/// Without `--wait`, only prints the result. With `--wait`, waits for the stack to converge, or for
+/// the deletion to finish if the stack was being deleted.
 pub(crate) async fn finish_resource_change(
     ctx: &CliContext,
     session: &Session,
@@ -238,8 +253,9 @@ pub(crate) async fn finish_with_goal(
         &mut tracker,
     )
     .await?;
-    // The change looked up external objects, which Anneal only reads, but did not compare them with
-    // the template. Check them for drift before reporting convergence.
+    // External objects are objects that the stack reads but does not manage. Applying the change
+    // only looked them up, without comparing them with the template. Check for drift now, before
+    // reporting success.
     if let WaitResult::Reached(observed) = &mut end
         && tracker.summary.found_external
         && change.refresh_external
@@ -253,7 +269,8 @@ pub(crate) async fn finish_with_goal(
         if now.status == observed.status {
             **observed = now;
         } else {
-            // The refresh found drift, so wait for the repair.
+            // The stack's status changed during the refresh, which means that drift was found. Wait
+            // again, until the drift is repaired.
             let remaining = wait_mode.remaining_after(started.elapsed());
             end = wait_for_goal(
                 session,
@@ -269,7 +286,8 @@ pub(crate) async fn finish_with_goal(
     report::report_result(ctx, session, &change, goal, end, &tracker).await
 }
 
-/// Reports a change whose command was interrupted before the wait began.
+/// Prints the result of a command that was interrupted after its change was committed, but before
+/// it began waiting for the stack.
 pub(crate) async fn report_interrupted(
     ctx: &CliContext,
     session: &Session,
@@ -313,7 +331,9 @@ pub(crate) async fn wait_quietly(
     }
 }
 
-/// Processes events from the tracker's current position until the wait is over.
+/// Follows the stack's events and shows progress, until the stack reaches `goal` or the wait ends
+/// for another reason, such as a failure, a timeout or Ctrl-C. Starts after the last event that
+/// `tracker` has seen.
 async fn wait_for_goal(
     session: &Session,
     change: &mut CommittedChange<'_>,
@@ -332,8 +352,9 @@ async fn wait_for_goal(
     polls.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let end = 'waiting: loop {
         let step = {
-            // Keep the same future across polls. Restarting it would also restart its deadline, so
-            // an unreachable cluster would never be reported.
+            // Create this future outside the inner loop, because the future has its own deadline.
+            // Recreating it on every timer tick would reset the deadline, and an unreachable
+            // cluster would never be reported.
             let mut next = pin!(follow.next());
             loop {
                 tokio::select! {
@@ -369,7 +390,8 @@ async fn wait_for_goal(
                     Some(RevisionEffect::Superseded(by)) => {
                         break WaitResult::Superseded(by.clone());
                     }
-                    // After a rollback, keep waiting until the earlier revision converges.
+                    // If the change failed and triggered a rollback, keep waiting until the
+                    // rollback has finished.
                     Some(RevisionEffect::RolledBack) | None => {}
                 }
             }
@@ -402,7 +424,8 @@ async fn wait_for_goal(
                 break WaitResult::MemberStopped;
             }
             Err(Error::Unavailable(_)) => progress.notice("no member is reachable; retrying"),
-            // The earlier events are no longer retained, so continue from the current state.
+            // The cluster has already discarded the events that this watch needs next. Start a new
+            // watch from the stack's current state.
             Err(Error::HistoryGone(_)) => follow = follow_from_now(client, change, goal).await?,
             Err(error) => return Err(failure(error)),
         }
@@ -411,11 +434,12 @@ async fn wait_for_goal(
     Ok(end)
 }
 
-/// Processes the events that had not arrived yet when the wait ended.
+/// Reads the events that were still outstanding when the wait for a change ended.
 ///
-/// The watch can deliver the stack's final state before the events that led to that state. Those
-/// events are needed to tell success from a rollback or a superseding change. Events after revision
-/// `newest` are ignored, and events that are no longer available are skipped.
+/// The stack's final state can arrive before its events. Only the events show whether the change
+/// succeeded, was rolled back or was overtaken by another change.
+///
+/// Stops at the first revision after `newest`, or if the events are no longer available.
 async fn catch_up(
     mut missed: Watch,
     newest: u64,
@@ -438,9 +462,9 @@ async fn catch_up(
 /// Returns `true` if the events after the log entry `index` show that no resource was created,
 /// updated or deleted. Returns `false` if the events are unavailable.
 pub(crate) async fn is_untouched_since(client: &Client, stack: &StackName, index: u64) -> bool {
-    // The loop below needs a `Progress` item to finish, and a watch yields that item only when its
-    // cursor advances. Start before `index`, so that the cursor advances even if the log has no
-    // later entries.
+    // The loop below ends on a `Progress` item, which the watch yields only after moving forward.
+    // Start one entry early, so that the watch moves forward even if `index` is the last entry in
+    // the log.
     let start = Cursor::through(index.saturating_sub(1));
     let mut watch = client.watch(stack, From::After(start), false);
     let replay = async {
@@ -456,8 +480,8 @@ pub(crate) async fn is_untouched_since(client: &Client, stack: &StackName, index
     timeout(CATCH_UP_TIMEOUT, replay).await.unwrap_or(false)
 }
 
-/// Prints the remaining events of a deleted stack, using the watch that was opened before the
-/// deletion.
+/// Prints the last events of a stack that has been deleted. The cluster no longer stores these
+/// events, so they are read from `change.deletion_watch`, which was opened beforehand.
 async fn drain_deletion_events(
     change: &mut CommittedChange<'_>,
     tracker: &mut ChangeTracker,
@@ -496,8 +520,8 @@ fn classify_result(
         (Ended::Reached(_) | Ended::Failed(_), Some(RevisionEffect::Superseded(by))) => {
             WaitResult::Superseded(by.clone())
         }
-        // The stack has a newer revision, but the events that would explain that revision are no
-        // longer available. Treat the change as superseded.
+        // The stack has moved on to a newer revision. The events that would show whether our change
+        // finished first are no longer available, so report the change as superseded.
         (Ended::Reached(stack) | Ended::Failed(stack), None)
             if change.revision > 0
                 && stack.revision > change.revision.max(tracker.continued_revision) =>

@@ -1,5 +1,5 @@
-//! Notes that explain a stack's state in the output of read-only commands. For example, local state
-//! may list pending actions although no process is running them.
+//! Prints notes that help the user interpret the output of read-only commands. For example, a stack
+//! in local state may show pending actions, although no process is running to execute them.
 
 use anneal_client::{Goal, Read, StackName};
 
@@ -10,8 +10,10 @@ use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::output;
 
-/// Runs a read-only `operation` on `stack`. With local state, adds a note if the stack has
-/// unfinished work, because the state then lists actions and retries that no process is running.
+/// Runs a read-only `operation` on `stack`.
+///
+/// With local state, the output may show pending actions and retries although no process is
+/// executing them. If so, prints a note that explains this.
 pub(crate) async fn inspect_stack(
     ctx: &CliContext,
     stack: &StackName,
@@ -42,7 +44,8 @@ async fn note_unfinished_work(session: &Session, stack: &StackName) {
     ));
 }
 
-/// Tells the user how to review and release held actions.
+/// Prints the command with which the user can review and approve the actions that are waiting for
+/// approval.
 pub(crate) fn note_held_actions(stack: &StackName) {
     output::note(&format!(
         "note: to review and release the held actions, run: anneal stack approve {}",

@@ -1,7 +1,7 @@
-//! Reports the unfinished work of other stacks in the local state.
+//! Warns that a command will also resume unfinished work on other stacks.
 //!
-//! The embedded member executes the actions of every stack, so a command that changes one stack
-//! also continues the others.
+//! With local state, the CLI runs a cluster member in its own process. That member works on every
+//! stack in the state, not only on the stack that the command names.
 
 use anneal_client::{StackName, v1};
 
@@ -25,9 +25,11 @@ pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName
     }
 }
 
-/// Fails if another stack in the local state has unfinished work, which changing `stack` would
-/// resume with this command's credentials. Those may be the wrong credentials: the workspaces of a
-/// Terraform configuration share one local state, but usually need different credentials.
+/// Fails if any other stack in the local state has unfinished work.
+///
+/// Changing `stack` would also resume that work, using this command's credentials, which may be
+/// wrong for the other stack. For example, Terraform workspaces share a local state but usually
+/// need different credentials.
 pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackName) -> Outcome {
     if !session.owns_member() {
         return Ok(());
@@ -60,7 +62,8 @@ async fn unfinished_stacks(session: &Session, stack: &StackName) -> Vec<(StackNa
     unfinished.collect()
 }
 
-/// Describes the work that `stack` would start, or returns `None` if the stack is idle.
+/// Describes the unfinished work that a running member would resume on `stack`. Returns `None` if
+/// the stack has no such work.
 fn pending_work(stack: &v1::Stack) -> Option<String> {
     let counts = stack.counts.unwrap_or_default();
     let resources = |count| text::pluralize(count, "resource");
@@ -76,7 +79,8 @@ fn pending_work(stack: &v1::Stack) -> Option<String> {
             resources(unsettled),
             counts.unwanted
         )),
-        // Do not count deletions that await approval, because they do not start on their own.
+        // `unwanted` counts the resources to delete, and `held` counts the actions that await
+        // approval. Deletions that await approval do not start on their own, so exclude them.
         "failed" if counts.failed > 0 || counts.unwanted > stack.held => Some(format!(
             "has failed actions to retry ({} pending)",
             resources(unsettled)

@@ -1,5 +1,5 @@
-//! Refreshes a stack's existing and external objects before the CLI reports that the stack is up to
-//! date.
+//! Checks a stack for drift before the CLI reports that the stack is up to date. The check covers
+//! the objects that the stack manages, and the external objects that the stack only reads.
 
 use std::pin::pin;
 use std::time::Duration;
@@ -13,20 +13,21 @@ use crate::exit::Outcome;
 use crate::interrupt::Interrupts;
 use crate::output::{self, table, text};
 
-/// Maximum stack size for a foreground refresh. Larger stacks would take too long, and are covered
-/// by background drift checks.
+/// Maximum number of resources for which the CLI checks drift while the user waits. A larger stack
+/// would take too long, and is left to the cluster's background drift checks.
 const MAX_REFRESHED_RESOURCES: u64 = 10_000;
 /// Maximum number of resources listed as drifted. The same limit applies to unreadable resources.
 const MAX_LISTED_RESOURCES: usize = 5;
 /// Delay after which a notice explains that the command is waiting for a refresh.
 const NOTICE_DELAY: Duration = Duration::from_secs(2);
 
-/// The result of a refresh.
+/// The result of checking a stack's resources for drift.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct RefreshResult {
     /// Whether any resource differs from the template.
     pub(crate) has_drift: bool,
-    /// Whether any resource was skipped or could not be read.
+    /// Whether the drift check skipped or failed to read any resource. If so, drift may exist even
+    /// if `has_drift` is `false`.
     pub(crate) is_incomplete: bool,
 }
 
@@ -37,10 +38,10 @@ impl RefreshResult {
     };
 }
 
-/// Refreshes the stack's resources within the wait timeout.
+/// Checks the stack's resources for drift, for at most the time limit in `wait_mode`.
 ///
-/// Drift is repaired or reported according to the stack's policy. An unreadable resource produces a
-/// note instead of a failure, and keeps its last observed state.
+/// The stack's drift policy decides whether drift is repaired or only reported. A resource that
+/// cannot be read is not an error: a note is printed, and its last known state is kept.
 pub(crate) async fn refresh_stack(
     client: &Client,
     stack: &StackName,

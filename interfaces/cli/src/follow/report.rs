@@ -39,7 +39,8 @@ pub(super) async fn report_committed(
     Ok(())
 }
 
-/// Returns `true` if the change may still have pending actions.
+/// Returns `true` if the cluster may still have work to do before `stack` reaches `goal`. Returns
+/// `false` if the stack no longer exists, and `true` after any other read error.
 async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> bool {
     let result = session.client.show_stack(stack, Read::default()).await;
     match (result, goal) {
@@ -49,8 +50,11 @@ async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> b
     }
 }
 
-/// Suggests the command that resumes an unfinished change in local state, where work stops when the
-/// CLI exits. Never suggests `anneal up`, which would submit a different revision.
+/// Returns a hint with the command that resumes an unfinished change. With local state, work stops
+/// when the CLI exits, so the user must resume it.
+///
+/// The hint is never `anneal up`, which would submit a different revision instead of finishing this
+/// revision.
 pub(super) fn continuation_hint(stack: &StackName, goal: Goal) -> String {
     let name = &stack.name;
     match goal {
@@ -76,7 +80,8 @@ fn committed_line(change: &CommittedChange<'_>) -> String {
     }
 }
 
-/// Builds a placeholder for a deleted stack, which can no longer be queried.
+/// Builds a minimal `Stack` with the status `deleted`, for the command's output. The cluster can no
+/// longer return a stack that was deleted.
 fn deleted_stack(change: &CommittedChange<'_>) -> v1::Stack {
     v1::Stack {
         name: change.stack.name.clone(),
@@ -145,8 +150,8 @@ fn report_deleted(
     out.finish()
 }
 
-/// Prints the summary line. On a terminal, this is the only record of the change, because the
-/// progress output is cleared.
+/// Prints a line such as `1 created: page; 2 updated: a, b`. On a terminal, the live progress
+/// display is erased at the end, so only this line shows what changed.
 fn print_summary(out: &mut Out, summary: &ChangeSummary) -> Outcome {
     match summary.line() {
         line if line.is_empty() => Ok(()),
@@ -210,8 +215,9 @@ pub(crate) async fn report_reached(
 ) -> Outcome {
     let stack = match observed.status.as_str() {
         "converged" if observed.held == 0 => observed,
-        // Fetch the stack again for the full details. The snapshot from the watch includes outputs
-        // only if the stack has converged, and never says which actions await approval.
+        // `observed` comes from the event stream, and is incomplete. The outputs are missing unless
+        // the stack has converged, and the actions that await approval are never listed. Fetch the
+        // full stack.
         _ => {
             let result = session.client.show_stack(change.stack, Read::default());
             result.await.unwrap_or(observed)
@@ -230,7 +236,8 @@ pub(crate) async fn report_reached(
                     false => outputs::listing(&stack.outputs),
                 })?;
             }
-            // A converged stack has a reason only if it has unrepaired drift or held repairs.
+            // `reason` is normally empty for a converged stack. Otherwise, the stack has drift that
+            // was not repaired, or a repair that awaits approval. Tell the user.
             if stack.status == "converged" && !stack.reason.is_empty() {
                 out.flush()?;
                 output::note(&format!(
@@ -244,7 +251,8 @@ pub(crate) async fn report_reached(
     out.finish()
 }
 
-/// Reports a revision that converged and has since been followed by a newer revision.
+/// Prints that the command's revision converged, and that a newer revision has been submitted in
+/// the meantime.
 async fn report_reached_then_revised(
     ctx: &CliContext,
     session: &Session,
@@ -301,7 +309,8 @@ async fn report_superseded(
     Err(Failure::Superseded(message))
 }
 
-/// Reports that the wait ended early, and how to follow or continue the change.
+/// Reports that the CLI stopped waiting before the change finished, for the given `reason`. Also
+/// tells the user how to watch or resume the change.
 async fn report_detached(
     ctx: &CliContext,
     session: &Session,
@@ -407,8 +416,8 @@ async fn report_failed(
     Err(Failure::StackFailed(message))
 }
 
-/// States whether the failed actions are retried after this command exits. `next_retry_ms` is the
-/// time of the first scheduled retry.
+/// Returns a hint that tells the user whether failed actions will be retried automatically, and how
+/// to stop or trigger retries. `next_retry_ms` is the time of the earliest scheduled retry.
 fn retry_hint(next_retry_ms: Option<u64>, continues_in_background: bool) -> String {
     let manually = "run the same command again or use `anneal resource retry`";
     match (next_retry_ms, continues_in_background) {

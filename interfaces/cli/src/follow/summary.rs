@@ -52,11 +52,12 @@ impl ResourceEffect {
             (Self::Created | Self::Replaced, Self::Deleted)
             | (Self::Deleted | Self::Replaced, Self::Created | Self::Updated) => Self::Replaced,
             (Self::Created, Self::Updated) => Self::Created,
-            // Every import is followed by an update event, even if the object is unchanged. Keep
-            // reporting the resource as imported.
+            // The cluster emits an update event after every import, even if the object did not
+            // change. Report the pair as an import.
             (Self::Imported, Self::Updated) => Self::Imported,
-            // The resource went back to an earlier object that still existed. This deletion removes
-            // only the newer object, so keep reporting the resource as reused.
+            // `Reused` means that the resource switched back to its previous object, which still
+            // existed. The delete that follows removes the newer object, not the resource, so keep
+            // `Reused`.
             (Self::Reused, Self::Deleted) => Self::Reused,
             (_, next) => next,
         }
@@ -74,7 +75,8 @@ impl ResourceEffect {
     }
 }
 
-/// Returns `true` if `event` reports an effect that a summary lists.
+/// Returns `true` if `event` reports a change to a resource, such as a create, an update or a
+/// delete.
 pub(super) fn changes_resource(event: &v1::Event) -> bool {
     ResourceEffect::from_event(event).is_some()
 }
@@ -83,18 +85,19 @@ pub(super) fn changes_resource(event: &v1::Event) -> bool {
 #[derive(Debug, Default)]
 pub(crate) struct ChangeSummary {
     resources: BTreeMap<String, ResourceEffect>,
-    /// Whether the whole stack is being deleted. If so, the summary never combines a resource's
-    /// create and delete events into a replacement.
+    /// Whether the whole stack is being deleted. A create and a delete of the same resource are
+    /// normally summarized as "replaced", but not in this case.
     is_stack_deletion: bool,
     /// Whether more than `MAX_TRACKED_RESOURCES` resources changed, so that the summary is
     /// incomplete.
     truncated: bool,
-    /// Whether the change found external objects, which Anneal only reads.
+    /// Whether any event reported the lookup of an external object, which is an object that the
+    /// stack reads but does not manage.
     pub(super) found_external: bool,
 }
 
 impl ChangeSummary {
-    /// Creates an empty summary for a change with the given goal.
+    /// Creates an empty summary. `goal` tells the summary whether the whole stack is being deleted.
     pub(super) fn for_goal(goal: Goal) -> Self {
         Self {
             is_stack_deletion: goal == Goal::Deleted,

@@ -7,18 +7,19 @@ use anneal_client::{Cursor, Goal, v1};
 
 use super::summary::ChangeSummary;
 
-/// Maximum number of failures recorded. The earliest failures explain the cause.
+/// Maximum number of failure events to keep for a change. Later failures are dropped, because the
+/// first failures show the root cause.
 const MAX_RECORDED_FAILURES: usize = 20;
 
-/// State accumulated from the events that follow a change.
+/// Tracks the progress of a submitted change by processing the stack's events.
 #[derive(Debug, Default)]
 pub(super) struct ChangeTracker {
     cursor: Cursor,
-    /// Index of the Raft log entry that committed the change. That same entry may already produce
-    /// the events that complete the change.
+    /// Index of the Raft log entry that committed the change. A change can complete within that
+    /// entry, so events at this index count too.
     change_index: u64,
-    /// Whether the command waits for the stack in general instead of a specific revision. If so,
-    /// newer revisions do not supersede the change.
+    /// Whether any revision of the stack may satisfy the wait. If `false`, the command waits for a
+    /// specific revision, and a newer revision supersedes that change.
     accepts_any_revision: bool,
     /// Whether the goal is convergence, as opposed to a pause or deletion.
     for_convergence: bool,
@@ -26,20 +27,22 @@ pub(super) struct ChangeTracker {
     halted: Option<String>,
     failures: Vec<(String, String)>,
     newer_revision: Option<RevisionEffect>,
-    /// The cluster applies some changes in several steps, and creates a revision for each step.
-    /// This field holds the latest such revision, or 0 if none. Unlike a revision submitted by a
-    /// user, such a revision does not supersede the tracked change.
+    /// The latest revision that the cluster itself created to continue the tracked change, or 0 if
+    /// none.
+    ///
+    /// Some changes are applied in several steps, each with its own revision. These revisions must
+    /// not be mistaken for a newer change from a user.
     pub(super) continued_revision: u64,
     pub(super) summary: ChangeSummary,
 }
 
-/// The outcome of the revision that the command is waiting for, once the stack has moved on to a
-/// newer revision.
+/// Explains why a stack got a newer revision while the command was waiting, and so what became of
+/// the command's own revision.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RevisionEffect {
     /// The awaited revision failed and the stack rolled back automatically.
     RolledBack,
-    /// The awaited revision had already converged.
+    /// The command's revision converged before the newer revision was submitted.
     AlreadyConverged,
     /// A newer revision was submitted before the revision that the command is waiting for had
     /// converged. Holds a description of the newer revision.
@@ -47,8 +50,8 @@ pub(super) enum RevisionEffect {
 }
 
 impl ChangeTracker {
-    /// Starts tracking at the change with log index `index`. A `revision` of 0 accepts any
-    /// revision.
+    /// Creates a tracker for the change that was committed at log index `index` and created
+    /// `revision`. Pass 0 as `revision` to wait for whichever revision is current.
     pub(super) fn after(index: u64, revision: u64, goal: Goal) -> Self {
         Self {
             cursor: Cursor::through(index.saturating_sub(1)),
@@ -81,8 +84,8 @@ impl ChangeTracker {
                 .failures
                 .push((event.resource.clone(), event.text.clone())),
             "halted" => self.halted = Some(event.text.clone()),
-            // An `unchanged` event means that the same template was submitted again. That clears
-            // the stack's earlier failures, so forget them here too.
+            // The same template was submitted again. The cluster clears the stack's failures in
+            // that case, so clear the tracker's copy too.
             "unchanged" => (self.halted, self.failures) = (None, Vec::new()),
             "converged" => self.converged = true,
             "revised" if event.goes_on && self.newer_revision.is_none() => {
@@ -110,12 +113,14 @@ impl ChangeTracker {
         }
     }
 
-    /// Returns the effect of the first newer revision, if any.
+    /// Returns what became of the tracked change if the stack has since received a newer revision.
+    /// Only the first newer revision counts.
     pub(super) fn newer_revision(&self) -> Option<&RevisionEffect> {
         self.newer_revision.as_ref()
     }
 
-    /// Returns the reason why the stack halted and rolled back.
+    /// Returns the message of the `halted` event, which explains why the change was stopped and
+    /// rolled back. Empty if no such event occurred.
     pub(super) fn halt_reason(&self) -> &str {
         self.halted.as_deref().unwrap_or_default()
     }
@@ -126,8 +131,9 @@ impl ChangeTracker {
     }
 }
 
-/// Returns `true` if a `revised` event is a rollback. Members of the first release report a
-/// rollback only in the event text.
+/// Returns `true` if `event`, which announces a new revision of the stack, was caused by a
+/// rollback. Anneal's first release has no field for this, so its events are recognized by their
+/// text.
 fn is_rollback(event: &v1::Event) -> bool {
     match event.revision {
         // FROZEN: events from release `ece02ab` have no revision number, so match the exact text
@@ -143,8 +149,9 @@ mod tests {
 
     const GOAL: Goal = Goal::Converged { revision: 2 };
 
-    /// Builds a tracker from `(index, kind, back_to)` events in the current format. `back_to` is
-    /// the rollback target, or 0.
+    /// Returns a tracker for revision 2 at log index 10 that has processed `events`. Each event is
+    /// `(log index, kind, back_to)`, where `back_to` is the revision that a rollback restores, or
+    /// 0.
     fn way(goal: Goal, events: &[(u64, &str, u64)]) -> ChangeTracker {
         let mut way = ChangeTracker::after(10, 2, goal);
         for (sequence, (index, kind, back_to)) in (0..).zip(events) {

@@ -40,8 +40,8 @@ struct PendingDocument {
     text: Text,
     /// The directory against which the document's paths are resolved.
     base: PathBuf,
-    /// The prefix for the names under which this document's includes are submitted. For example, if
-    /// `lib/a.yaml` includes `b.yaml`, the file is submitted as `lib/b.yaml`.
+    /// This document's directory within the submission, which prefixes the names of included files.
+    /// If `lib/a.yaml` includes `b.yaml`, the included file is submitted as `lib/b.yaml`.
     folder: String,
     /// Canonical paths of the templates in the include chain, ending with this document.
     chain: Vec<PathBuf>,
@@ -60,8 +60,9 @@ impl<'l> IncludedFiles<'l> {
 
     /// Reads all files that `text` includes, resolving paths against `base`.
     pub(super) fn read_all(&mut self, text: &Text, base: &Path) {
-        // Traverse the includes breadth-first. A file that is included in several places is then
-        // first reached by its shortest chain, and that depth counts against `MAX_DEPTH`.
+        // Each file is read only once, even if it is included at several depths. A breadth-first
+        // search finds the shallowest include first, so that depth is the one compared with
+        // `MAX_DEPTH`.
         let mut queue = VecDeque::from([PendingDocument {
             text: text.clone(),
             base: base.to_owned(),
@@ -83,7 +84,8 @@ impl<'l> IncludedFiles<'l> {
         }
     }
 
-    /// Reads a file. Returns the file if it is a template whose own includes must be read.
+    /// Reads `file`, which `document` includes, and stores the contents. If the file is a nested
+    /// template, returns that template so that the caller can read its includes too.
     fn read_one(
         &mut self,
         document: &PendingDocument,
@@ -107,8 +109,8 @@ impl<'l> IncludedFiles<'l> {
                     None => message,
                 },
             },
-            // The name only looks like the path of a nested template, and may not be a file at all.
-            // Leave any error to the compiler.
+            // The name was only guessed to be the path of a nested template, so a missing file may
+            // not be an error. Let the compiler decide.
             Err(_) if file.is_template => return None,
             Ok(None) => format!("the file {} is larger than {limit} bytes", path.display()),
             Err(_) if is_remote(&file.path) => format!(

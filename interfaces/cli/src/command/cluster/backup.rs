@@ -202,9 +202,9 @@ impl Inspect {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let in_environment = self.key.is_absent();
         let mut contents = read_summary(&self.file, self.key.source()).await;
-        // No key flag was given, so any key came from the environment. That key cannot decrypt a
-        // backup taken before a key rotation. Such a backup is still valid, so retry without a key
-        // and show the unencrypted part of the summary.
+        // The key came from the environment, and may be newer than the backup. A wrong key does not
+        // mean that the backup is invalid. Retry without a key, to show the unencrypted part of the
+        // summary.
         if in_environment && contents.is_err() {
             contents = self::read_summary(&self.file, None).await;
         }
@@ -254,8 +254,8 @@ impl Recover {
 impl EncryptionKeyArgs {
     fn config(self, data_dir: &Path) -> Config {
         let mut config = Config::new(data_dir);
-        // This listen address is only a placeholder. The restored or recovered member announces its
-        // real address when it starts.
+        // This address is only a placeholder for the restore or recovery. The member announces its
+        // real address when it is later started with `anneal serve`.
         config.listen = Some(LISTEN.to_owned());
         config.encryption = self.source();
         config
@@ -400,7 +400,8 @@ fn print_new_cluster(
     out.finish()
 }
 
-/// Describes which of the previous cluster's credentials were kept or revoked.
+/// Returns output lines that tell the operator which tokens and certificates of the original
+/// cluster are still valid after a restore, and which were revoked.
 fn credential_lines(
     revoked: &[TokenName],
     kept: &[TokenName],

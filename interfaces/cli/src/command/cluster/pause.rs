@@ -65,13 +65,14 @@ struct PendingAction {
     resource: String,
     action: &'static str,
     because: String,
-    /// Whether the action may create a duplicate object. After a restore, the original cluster may
-    /// already have created an object that the restored cluster cannot find.
+    /// Whether the action may create an object that already exists. A cluster restored from a
+    /// backup may be unable to find the objects that were created after the backup.
     may_duplicate: bool,
 }
 
-/// Number of recent audit log pages to search for a restore. This is enough because a cluster that
-/// is still paused after a restore has logged few requests since.
+/// Number of audit log pages to read, newest first, to find out whether the cluster was just
+/// restored from a backup. A restored cluster starts paused and logs few requests, so the entry is
+/// near the top.
 const AUDIT_PAGES: usize = 10;
 
 const PENDING_COLUMNS: &[&str] = &["stack", "resource", "action", "reason"];
@@ -125,9 +126,11 @@ impl Resume {
     }
 }
 
-/// Returns `true` if the cluster was restored or recovered and has not been resumed since. An
-/// unreadable audit log counts as `false`, because the result only affects which warnings are
-/// shown.
+/// Searches the audit log to find out whether the cluster is still paused from `anneal cluster
+/// restore` or `recover`.
+///
+/// Returns `false` if the log cannot be read. That is acceptable, because the result only selects
+/// warnings.
 async fn is_paused_since_restore(client: &Client) -> bool {
     let mut pages = client.audit(None, "");
     for _ in 0..AUDIT_PAGES {
@@ -198,8 +201,7 @@ async fn pending_actions_in_stack(
     let mut add = |resource: String, action, because: String| {
         let risk = risks.get(&resource);
         let because = match risk {
-            // Put the warning about duplicates first, so that it stays visible if the table
-            // truncates the cell.
+            // `because` is shown in a table cell, whose end may be cut off. Put the warning first.
             Some(reason) => format!("may duplicate an object: {reason}; {because}"),
             None => because,
         };
@@ -237,8 +239,9 @@ async fn pending_actions_in_stack(
             add(resource.name, action, because);
         }
     }
-    // The resources left in `read_failures` could not be checked for drift, but were up to date
-    // when last read. List them with their error and the action `none`.
+    // The remaining entries are resources that were up to date, but whose drift check has just
+    // failed. No action is planned for them. List them anyway, so that the operator sees the
+    // errors.
     for (resource, reason) in read_failures {
         add(resource, "none", reason);
     }
@@ -257,7 +260,8 @@ fn describe_drift(drift: v1::Drift) -> (String, String) {
     (drift.resource, found)
 }
 
-/// Predicts the next action for an unsettled resource, and returns the action with its reason.
+/// Predicts what resuming the cluster will do to a resource that is not up to date. Returns the
+/// action, such as `create`, and the reason. `found` describes the resource's drift, if any.
 fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str, String) {
     let found = |otherwise: &str| found.cloned().unwrap_or_else(|| otherwise.to_owned());
     match resource.phase.as_str() {

@@ -114,12 +114,13 @@ impl Replace {
     }
 }
 
-/// Infers which member joined to replace `old`.
+/// Guesses which member joined the cluster to replace `old`.
 ///
-/// Prefers the newest learner that is about to become a voter. If no such learner exists, the
-/// replacement may already have been promoted. Clusters normally have an odd number of voters, so
-/// an even number suggests this case. The newest voter is then selected, provided that it joined
-/// after `old`.
+/// The first choice is the newest learner that is waiting to become a voter.
+///
+/// Without such a learner, the new member may already be a voter. The sign of that is an even
+/// number of voters, counting `old`, because clusters normally have an odd number. In that case,
+/// picks the newest voter if it joined after `old`.
 fn infer_replacement(members: &[v1::Member], old: &v1::Member) -> Option<u64> {
     let others = members.iter().filter(|member| member.id != old.id);
     let (learners, voters): (Vec<_>, Vec<_>) = others.partition(|member| member.role == "learner");

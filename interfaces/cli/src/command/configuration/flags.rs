@@ -46,9 +46,10 @@ struct VariableFlags {
 pub(crate) struct Variables(pub(super) Vec<VariableOption>);
 
 impl Variables {
-    /// Completes the variables of a saved plan. Plan files omit the values of ephemeral Terraform
-    /// variables, so the operator must supply them again. `ephemeral` names those variables, and
-    /// their values are added to `saved`.
+    /// Adds the values of ephemeral Terraform variables to `saved`, the variables of a saved plan.
+    ///
+    /// Ephemeral values are never written to a plan file, so the user must supply them again to
+    /// apply the plan. `ephemeral` lists the variables' names.
     pub(crate) fn add_ephemeral(
         &self,
         saved: &mut Vec<v1::VariableSource>,
@@ -152,7 +153,8 @@ impl PlanFlags {
         is_interactive() && !is_disabled && !self.pipeline.no_color
     }
 
-    /// Returns `true` if any flag specifies an input that a saved plan already contains.
+    /// Returns `true` if `--target`, `--var` or `--var-file` was given. These flags influence
+    /// planning, so a saved plan already contains their values.
     pub(crate) fn has_inputs(&self) -> bool {
         !self.targets.is_empty() || !self.variables.0.is_empty()
     }

@@ -135,7 +135,8 @@ pub(super) fn execute(
     }
 }
 
-/// Loads the configuration in `directory`, and returns the inputs of a plan.
+/// Loads the `.tf` files in `directory` and their variables, and returns them in a form that is
+/// ready for planning.
 pub(super) fn prepare(
     ctx: &CliContext,
     directory: &Path,

@@ -1,7 +1,8 @@
-//! Decides whether the arguments of a command refer to a Terraform configuration.
+//! Decides whether a command's arguments refer to a directory of `.tf` files or to an Anneal
+//! template.
 //!
-//! Templates take precedence. If the arguments match a template file, or a stack that was created
-//! from a template, a directory of `.tf` files that also matches is ignored.
+//! If both readings are possible, the template wins. A stack that was created from a template also
+//! wins over a directory.
 
 use std::path::{Path, PathBuf};
 
@@ -64,8 +65,9 @@ pub(crate) async fn reject_missing(ctx: &CliContext, argument: &str) -> Outcome 
     }
 }
 
-/// Returns the error message for a `path` that was mistaken for a Terraform configuration: a
-/// directory without `.tf` files, or a single `.tf` file. Returns `None` for other paths.
+/// Explains why `path` cannot be used as a Terraform configuration. Covers two common mistakes: a
+/// directory without `.tf` files, and a single `.tf` file instead of its directory. Returns `None`
+/// otherwise.
 pub(crate) fn wrong_path(path: &Path) -> Option<String> {
     if path.is_dir() {
         return Some(no_configuration(path));
@@ -92,8 +94,8 @@ pub(crate) fn could_be_stack_name(argument: &str) -> bool {
     check_name("stack name", argument).is_ok()
 }
 
-/// Returns a usage error if `directory` is set, which means that the arguments of `anneal up` refer
-/// to `.tf` files. That command accepts only templates.
+/// Rejects `anneal up` on a directory of `.tf` files, because `up` accepts only templates.
+/// `directory` is `Some` if the arguments selected such a directory.
 pub(crate) fn reject(directory: Option<PathBuf>) -> Outcome {
     directory.map_or(Ok(()), |directory| {
         Err(Failure::Usage(format!(

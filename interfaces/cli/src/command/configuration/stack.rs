@@ -10,9 +10,11 @@ use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
 
-/// Returns the canonical path of `directory` and its selected Terraform workspace. If no cluster
-/// endpoints are set, also changes the working directory to `directory`, which holds the local
-/// state.
+/// Prepares to run a command on a directory of `.tf` files. Returns the directory's canonical path
+/// and its selected Terraform workspace.
+///
+/// Without cluster endpoints, also changes into `directory`, because the local state is stored
+/// there.
 pub(crate) fn enter(ctx: &CliContext, directory: &Path) -> Outcome<Identity> {
     let entered = Identity::of(directory).and_then(|identity| match ctx.has_endpoints() {
         true => Ok(identity),
@@ -37,8 +39,10 @@ pub(crate) async fn find_stack(client: &Client, name: &StackName) -> Outcome<Opt
     }
 }
 
-/// Returns the stack that belongs to the directory `identity`, if any. `name` is the stack name
-/// derived from that directory. Fails if a stack of that name was created from another directory.
+/// Finds the stack that was created from a directory of `.tf` files. `identity` identifies the
+/// directory, and `name` is the directory's default stack name.
+///
+/// Fails if a stack called `name` exists but was created from a different directory.
 pub(crate) async fn stack_of_directory(
     session: &Session,
     name: &StackName,
@@ -70,9 +74,10 @@ pub(crate) async fn stack_of_directory(
     }
 }
 
-/// Returns the stack that has `tag`, and fails if several stacks do. This finds a stack in local
-/// state after its directory was renamed, when the name derived from the directory no longer
-/// matches.
+/// Returns the stack in `namespace` that has `tag`. Fails if several stacks have the tag.
+///
+/// With local state, this is the fallback for a renamed directory. The default stack name comes
+/// from the directory's name, so a lookup by name no longer finds the stack.
 async fn only_stack_with_tag(
     client: &Client,
     namespace: &str,

@@ -223,7 +223,7 @@ fn migration_failure(error: Error) -> Failure {
     }
 }
 
-/// The OpenStack project that the environment variables select.
+/// A client for the Heat API of the OpenStack project that the `OS_*` environment variables select.
 struct Project(Orchestration);
 
 impl Project {

@@ -29,8 +29,8 @@ pub(super) struct Report {
     blockers: Vec<String>,
     warnings: Vec<String>,
     error: Option<String>,
-    /// Path of the file in which the exported stack was saved before being moved to or from Heat.
-    /// If the move failed, running the command again resumes from this file.
+    /// Path of the stack export that was saved before the move to or from OpenStack Heat. After a
+    /// failed move, running the command again resumes from this file.
     backup_file: Option<String>,
 }
 

@@ -80,11 +80,11 @@ impl Apply {
         self.execution.plan_and_apply(ctx, session, request).await
     }
 
-    /// Returns the path of the saved plan, unless the argument is a template or a stack name.
+    /// Returns the positional argument as the path of a saved plan. Returns `None` if the argument
+    /// is absent, a template or a stack name.
     ///
-    /// A path that does not exist is an error, and is not treated as a stack name. Otherwise,
-    /// mistyping the name of a reviewed plan would apply the default template, which nobody
-    /// reviewed.
+    /// Fails if the path does not exist. If a mistyped plan file were treated as a stack name, the
+    /// command would apply the default template instead of the reviewed plan.
     fn plan_path(&self) -> Outcome<Option<&Path>> {
         let Some(source) = &self.source else {
             return Ok(None);
@@ -112,9 +112,10 @@ impl Apply {
         let (change, flags) = (&self.change, &self.configuration);
         let saved = file::read(path)?;
         let request = saved.template_request();
-        // A saved plan already contains its inputs, so reject flags that set inputs. The exceptions
-        // are `--var` and `--var-file` for a Terraform configuration (`request` is `None`):
-        // ephemeral variables are not saved, so they must be passed again.
+        // A saved plan already contains its inputs, so reject flags that set inputs.
+        //
+        // A plan for `.tf` files (`request` is `None`) still accepts `--var` and `--var-file`. The
+        // plan file omits ephemeral variables, so the user must pass them again.
         let has_flags = !flags.targets.is_empty() || (request.is_some() && flags.has_inputs());
         if change.has_inputs() || has_flags {
             return Err(Failure::Usage(
@@ -276,8 +277,7 @@ impl Execution {
 
     /// Shows `plan`, and applies the plan if the operator confirms.
     ///
-    /// With local state, this process runs its own embedded cluster member. That member starts no
-    /// action until the operator has confirmed.
+    /// With local state, no resource action starts before the confirmation.
     async fn review(
         &self,
         ctx: &CliContext,

@@ -100,18 +100,19 @@ impl Selection {
         if directory.is_none() || argument.is_some() || file.is_some() {
             return Ok(directory);
         }
-        // The current directory has `.tf` files. Ignore them if the command targets a stack that
-        // was created from a template. This can happen in two ways: `--stack` names such a stack,
-        // or a deletion defaults to the only stack in local state.
+        // No path was given, and the current directory has `.tf` files. The command may still
+        // target an existing stack, either through `--stack` or by destroying the only stack in
+        // local state. If that stack was created from a template, ignore the `.tf` files.
         let may_select_stack =
             stack.is_some() || (is_deletion && !ctx.has_endpoints() && Embedded::exists());
         let is_template = may_select_stack && configuration::selects_template(ctx, stack).await?;
         Ok(directory.filter(|_| !is_template))
     }
 
-    /// Reconciles the positional argument with `--stack`, and returns whichever was given. If both
-    /// were given, the argument must be a template: its path is stored in `self.file`, and the
-    /// stack name is returned.
+    /// Returns the positional argument or the value of `--stack`, whichever was given.
+    ///
+    /// Both are allowed only if the argument is a template, as in `web.yaml --stack prod`. The
+    /// argument is then treated as `--file`, and the stack name is returned.
     fn merge_argument(&mut self, argument: Option<String>) -> Outcome<Option<String>> {
         match (argument, &self.stack) {
             (argument, None) => Ok(argument),
@@ -201,7 +202,8 @@ impl ChangeArgs {
             || self.options != StackOptions::default()
     }
 
-    /// Returns `true` if any flag specifies an input that a saved plan already contains.
+    /// Returns `true` if any flag was given that influences planning, such as `--file` or
+    /// `--destroy`. Such flags are not allowed when applying a saved plan.
     pub(super) fn has_inputs(&self) -> bool {
         self.adjusts_change()
             || self.destroy

@@ -46,8 +46,9 @@ pub(super) struct SavedPlan {
     pub(super) text: Bytes,
     #[prost(bytes = "bytes", tag = "9")]
     record: Bytes,
-    /// Description of an existing Terraform state or local state that was not imported. Applying
-    /// the plan would create duplicates of the objects in that state.
+    /// Set if the directory already has a Terraform state or local Anneal state that the plan does
+    /// not import. Applying the plan would then create that state's objects a second time. The
+    /// string describes the state to the user.
     #[prost(string, optional, tag = "10")]
     pub(super) unused_state: Option<String>,
     /// Names of the ephemeral Terraform variables. Their values are omitted from the plan file, and

@@ -105,8 +105,9 @@ async fn request_review(
     request: &PlanRequest,
     expiry: review::Expiry,
 ) -> Outcome<bool> {
-    // Compute the plan first, which fails if the plan deletes a resource that the local template
-    // file protects. The cluster cannot check this, because a deletion does not send that file.
+    // The local template may protect resources from deletion. A delete request does not include the
+    // template, so the cluster cannot enforce that protection. Check here instead: `compute` fails
+    // if the plan deletes a protected resource.
     if request.protected.is_some() {
         request.compute(session).await?;
     }
@@ -135,9 +136,8 @@ async fn save_and_print(
     warn_about_template(ctx, session, request, deleted).await;
     warn_about_other_stacks(session, request.stack()).await;
     match printed {
-        // If the reader closed standard output, as `head` does, printing returns a `Failure` whose
-        // exit code is 0. Ignore that failure, so that `--detailed-exitcode` still exits with 2 if
-        // the plan has changes.
+        // A `Failure` with exit code 0 means a closed pipe, as in `anneal plan | head`. Ignore that
+        // failure, so that `--detailed-exitcode` can still report changes with code 2.
         Err(failure) if failure.code() != 0 => Err(failure),
         _ => Ok(has_changes),
     }

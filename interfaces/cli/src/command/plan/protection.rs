@@ -1,6 +1,8 @@
-//! Refuses to delete a stack if the local template file sets `protect: true` on one of its
-//! resources, like Terraform's `prevent_destroy`. The client checks this because the cluster does
-//! not know about a `protect` setting that has not been applied yet.
+//! Refuses to destroy a stack if its local template file marks a resource with `protect: true`.
+//! This resembles Terraform's `prevent_destroy`.
+//!
+//! The check runs in the CLI, because the file may contain a `protect` setting that was never
+//! submitted to the cluster.
 
 use std::collections::BTreeSet;
 use std::path::Path;
@@ -40,8 +42,9 @@ impl ProtectedResources {
         Ok(Self { file, names })
     }
 
-    /// Checks the plan for deleting a stack. Fails if `planned` includes a resource that has
-    /// `protect: true`, or a resource nested inside such a resource.
+    /// Fails if destroying the stack would delete a resource that the local template marks with
+    /// `protect: true`. `planned` lists the resources in the plan. A nested resource is protected
+    /// if its top-level resource is.
     pub(super) fn check(&self, planned: &[v1::PreviewResource]) -> Outcome {
         let mut top_level = planned.iter().filter_map(|it| it.name.split('/').next());
         let Some(name) = top_level.find(|name| self.names.contains(*name)) else {

@@ -21,8 +21,8 @@ pub(crate) struct PlanRequest {
     pub(crate) options: PlanOptions,
     /// The template from whose path the stack name was derived, if any.
     pub(crate) named_after: Option<PathBuf>,
-    /// When planning to delete the stack, the resources that have `protect: true` in the local
-    /// template file.
+    /// The resources that the local template file marks with `protect: true`. Set only if the
+    /// request destroys the stack.
     pub(super) protected: Option<ProtectedResources>,
 }
 
@@ -133,8 +133,10 @@ impl PlanRequest {
         }
     }
 
-    /// Applies the plan `plan_id` by submitting its inputs again, then waits as `wait_mode`
-    /// specifies. The cluster rejects the submission if the inputs now produce a different plan.
+    /// Applies the plan `plan_id`, then waits as `wait_mode` specifies.
+    ///
+    /// The template and its inputs are sent again, together with the id. The cluster recomputes the
+    /// plan, and rejects the request if the result differs.
     pub(crate) async fn apply(
         mut self,
         ctx: &CliContext,
@@ -161,8 +163,9 @@ impl PlanRequest {
             },
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // Skip the final drift check of external objects, which the stack reads but does not
-        // manage. The check could start repairs that the plan did not list.
+        // After waiting for a change, the CLI normally re-reads the stack's external objects, which
+        // the stack uses but does not manage. Skip that step here, because finding drift could
+        // start repairs that were not in the plan.
         change.refresh_external = false;
         finish_with_goal(ctx, session, change, goal, wait_mode).await
     }

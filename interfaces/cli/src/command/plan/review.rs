@@ -172,9 +172,9 @@ impl Review {
                 confirmation,
             } => {
                 let details = decision.target.fetch(ctx, session, false).await?;
-                // Ask for confirmation only if the review includes a plan to show. Without a plan,
-                // send the approval anyway: the cluster rejects the request with an error that
-                // explains why.
+                // Show the plan and ask for confirmation. A review without a plan cannot be
+                // approved. In that case, skip the prompt and send the request, so that the user
+                // sees the cluster's explanation.
                 if details.plan.is_some() {
                     if !details.cannot_approve.is_empty() {
                         return Err(Failure::new(details.cannot_approve));
@@ -300,8 +300,9 @@ async fn apply(
         (false, revision) => Goal::Converged { revision },
     };
     let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-    // Skip the final drift check of external objects, which the stack reads but does not manage.
-    // The check could start repairs that the plan did not list.
+    // After waiting for a change, the CLI normally re-reads the stack's external objects, which the
+    // stack uses but does not manage. Skip that step here, because finding drift could start
+    // repairs that were not in the plan.
     change.refresh_external = false;
     finish_with_goal(ctx, session, change, goal, wait.mode()).await?;
     let summary = details.plan.and_then(|it| it.summary);

@@ -139,8 +139,8 @@ impl PolicyFlags {
         denied: &[String],
     ) -> Option<AllowList> {
         let mut patterns = match current {
-            // `--preset` replaces the current allow-list, so start from an empty list. The preset's
-            // own patterns are added on the server.
+            // `--preset` discards the current allow-list. Start with an empty list, to which the
+            // server adds the preset's patterns.
             _ if self.preset.is_some() => Vec::new(),
             Some(list) => list.patterns,
             None if !allowed.is_empty() => Vec::new(),

@@ -14,8 +14,8 @@ use crate::providers;
 
 /// Prefix that distinguishes a data source from a resource type.
 const DATA_SOURCE_PREFIX: &str = "data.";
-/// The default registry host and the preferred registry namespace. Source addresses may omit this
-/// host, and providers in this namespace are searched first.
+/// The default host and namespace in a Terraform provider address. The host may be omitted, as in
+/// `hashicorp/aws`. If several providers have the same name, this namespace is preferred.
 const DEFAULT_SOURCE: (&str, &str) = ("registry.terraform.io", "hashicorp");
 
 /// A Terraform provider, resolved to a specific version.
@@ -33,8 +33,10 @@ impl LocalProvider {
         Self::choose(&requirement.source, &requirement.constraint.to_string()).await
     }
 
-    /// Finds the installed provider that defines the type `kind`. If no provider does, returns the
-    /// provider whose name matches best.
+    /// Finds the installed Terraform provider that defines the resource type `kind`.
+    ///
+    /// The type's prefix selects the candidates, such as `google` and `google-beta` for `google_x`.
+    /// If no candidate defines the type, returns the candidate with the closest name.
     pub(super) async fn with_type(kind: &str) -> Outcome<Self> {
         let name = kind.strip_prefix(DATA_SOURCE_PREFIX).unwrap_or(kind);
         let prefix = name.split('_').next().unwrap_or(name);

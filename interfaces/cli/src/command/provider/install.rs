@@ -1,5 +1,5 @@
-//! `anneal provider install` and `list --installed`: manage the Terraform providers in this
-//! machine's host directory.
+//! `anneal provider install` and `anneal provider list --installed`: install Terraform providers on
+//! this machine, and list them.
 
 use std::str::FromStr;
 

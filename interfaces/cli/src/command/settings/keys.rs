@@ -31,8 +31,9 @@ pub(super) enum ValueKind {
     List,
 }
 
-/// Removes a flag's `required` and `requires` constraints. Each value may come from a different
-/// source, so the constraints are checked only after merging.
+/// Makes a flag optional and independent of other flags. A required value may come from the
+/// environment or the configuration file instead, so these constraints are checked only after all
+/// sources are merged.
 pub(super) fn optional(argument: Arg) -> Arg {
     argument.required(false).requires(Resettable::Reset)
 }
@@ -56,8 +57,8 @@ impl ConfigKeys {
         self.all().find(|key| key.name == name)
     }
 
-    /// Calls `predicate` with the clap argument ID of each configuration key, and returns the flag
-    /// names of the keys that match.
+    /// Returns the flag names of the configuration keys whose clap argument ID satisfies
+    /// `predicate`.
     pub(super) fn names_of(&self, predicate: impl Fn(&str) -> bool) -> Vec<String> {
         let keys = self
             .all()
@@ -65,11 +66,11 @@ impl ConfigKeys {
         keys.map(|key| key.name.to_owned()).collect()
     }
 
-    /// Normalizes switches that have an explicit value.
+    /// Rewrites boolean flags that are written with `=true` or `=false`.
     ///
-    /// `--insecure=true` becomes `--insecure`. `--insecure=false` is removed from the arguments,
-    /// but still overrides the environment and the file. Returns the new arguments and the names of
-    /// the disabled switches.
+    /// `--insecure=true` becomes `--insecure`, and `--insecure=false` is removed. Returns the new
+    /// arguments and the names of the removed flags. Those flags must stay off even if the
+    /// environment or the configuration file enables them.
     pub(super) fn normalize_switches(
         &self,
         arguments: &[OsString],
@@ -147,8 +148,8 @@ impl<'a> ConfigKey<'a> {
 
     /// Validates `value` with the flag's parser, and returns the error message if it is invalid.
     pub(super) fn validation_error(&self, value: &str) -> Option<String> {
-        // Stop clap from reading environment variables. Otherwise, an invalid variable for another
-        // flag would be reported as an error in `value`.
+        // To validate `value`, parse a command line with only this flag. Disable environment
+        // variables first, so that an invalid variable for another flag is not blamed on `value`.
         let isolated = self
             .command
             .clone()

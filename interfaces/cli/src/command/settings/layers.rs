@@ -40,8 +40,8 @@ impl Origin {
 pub(crate) struct Setting {
     /// The flag's long name, without the leading dashes.
     pub(crate) name: String,
-    /// The values of this configuration key. Empty if the key is unset. Also empty if a flag sets
-    /// the key, because clap reads that value directly from the command line.
+    /// The setting's values, taken from the environment or the configuration file. Empty if the
+    /// setting is unset, or if it was given as a flag, which clap parses directly.
     pub(crate) values: Vec<String>,
     pub(crate) origin: Origin,
     pub(crate) is_list: bool,
@@ -154,8 +154,8 @@ fn defaults(key: &ConfigKey<'_>) -> Vec<String> {
         .collect()
 }
 
-/// Reads and validates a key's environment variable. An empty variable counts as unset, because
-/// environment files often list every variable.
+/// Reads and validates the environment variable for the setting `key`. An empty value counts as
+/// unset, because environment files often list unused variables with blank values.
 fn read_env_value(key: &ConfigKey<'_>) -> Result<Option<Vec<String>>, String> {
     let name = key.variable();
     let Some(value) = env::var_os(&name).filter(|value| !value.is_empty()) else {

@@ -76,8 +76,8 @@ impl Approve {
         self.confirmation.require(session, &question).await?;
 
         let wait_mode = match self.wait.mode() {
-            // With local state, wait even without `--wait`, because the approved actions run only
-            // while this command is running.
+            // With local state, actions run inside this process. Wait even without `--wait`, or the
+            // process would exit before the approved actions have run.
             WaitMode::UntilCommitted if session.is_embedded() => WaitMode::Unlimited,
             wait_mode => wait_mode,
         };
@@ -90,8 +90,9 @@ impl Approve {
             );
         }
         let mut change = CommittedChange::from_reply(&stack, reply, "approved");
-        // Skip the final drift check of external objects, which the stack reads but does not
-        // manage. The check could start repairs that the operator has not seen.
+        // After waiting for a change, the CLI normally re-reads the stack's external objects, which
+        // the stack uses but does not manage. Skip that step here, because finding drift could
+        // start repairs that the operator has not approved.
         change.refresh_external = false;
         finish_resource_change(ctx, session, change, deletion, wait_mode).await
     }

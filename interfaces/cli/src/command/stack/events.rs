@@ -184,8 +184,8 @@ impl Watch {
     }
 }
 
-/// Buffers the events that occurred before the watch started, keeping only those of the latest
-/// revision.
+/// Collects a stack's past events when a watch starts, so that only the events of the latest
+/// revision are printed.
 #[derive(Default)]
 struct EventBacklog {
     skipped: usize,

@@ -50,8 +50,8 @@ impl Rollback {
         if !self.preview && self.plan.plan.is_none() {
             return self.run_without_plan(ctx).await;
         }
-        // Open a session with an engine in both cases. Previewing a plan and verifying `--plan`
-        // both read the actual objects, which only an engine can do.
+        // Both `--preview` and `--plan` compute a plan, which requires reading the real objects.
+        // Both purposes below allow an embedded member to perform such reads.
         let purpose = match self.preview {
             true => Purpose::ReadObjects,
             false => Purpose::ChangeThenExecute,
@@ -102,8 +102,9 @@ impl Rollback {
     }
 }
 
-/// Prints a note that a rollback without `--to` has nothing to undo, because `revision` has already
-/// converged. Suggests `--to` with the previous revision, if any.
+/// Explains why `anneal stack rollback` had no effect. Without `--to`, the command undoes only an
+/// unfinished change, but `revision` has already converged. Suggests `--to` with the previous
+/// revision, if any.
 fn suggest_revision(result: &str, stack: &StackName, revision: u64) {
     let name = &stack.name;
     let hint = match revision {

@@ -93,9 +93,9 @@ impl TfstateImport<'_> {
                 output::note(&format!("wrote {}", file.display()));
             }
             output::note(match has_deposed(&state) {
-                // The state has deposed objects, which Terraform has replaced but not yet deleted.
-                // Do not suggest `terraform state rm` yet: Terraform would forget those objects and
-                // never delete them.
+                // A "deposed" object is an old object that Terraform has replaced but not yet
+                // deleted. The usual advice, `terraform state rm`, would leak such objects, so ask
+                // for `terraform apply` first.
                 true => {
                     "note: Terraform still manages these objects, and has deposed objects to \
                      delete. Run `terraform apply` before you remove the objects from its \
@@ -131,8 +131,8 @@ impl TfstateImport<'_> {
         })
     }
 
-    /// Rejects an oversized state before calling any provider. All imported state must fit in a
-    /// single log entry.
+    /// Fails if the Terraform state is too large to import. The attributes of all imported objects
+    /// must fit in a single Raft log entry. This check runs before any provider is called.
     fn check_size(&self, state: &StateFile) -> Outcome {
         let managed = state.resources.iter().filter(|it| !it.is_data_source());
         let instances = managed.flat_map(|it| &it.instances);
@@ -154,8 +154,9 @@ impl TfstateImport<'_> {
         }
     }
 
-    /// Returns the options for converting the state to a template. The `.tf` files are read from
-    /// the `--configuration` directory, or by default from the state file's directory.
+    /// Returns the options for generating a template from a Terraform state file. The generator
+    /// also reads the `.tf` files in the `--configuration` directory, which defaults to the state
+    /// file's directory.
     fn options(&self, ctx: &CliContext) -> ConversionOptions {
         let beside = self.file.parent().filter(|it| *it != Path::new(""));
         let directory = self.configuration.or(beside).unwrap_or(Path::new("."));
@@ -175,9 +176,12 @@ impl TfstateImport<'_> {
         }
     }
 
-    /// Generates a template that should leave the imported objects unchanged. Repeatedly previews
-    /// the template and edits it to avoid the planned changes. Stops when no further edit applies,
-    /// or after `MAX_PREVIEW_ROUNDS` previews.
+    /// Generates a template that matches the imported objects, so that applying the template should
+    /// change nothing.
+    ///
+    /// Each round previews the template. If the preview shows changes or errors, the template is
+    /// edited to remove them. The loop ends when no edit is possible, or after `MAX_PREVIEW_ROUNDS`
+    /// rounds.
     async fn refine(
         &self,
         ctx: &CliContext,
@@ -199,9 +203,9 @@ impl TfstateImport<'_> {
                     return Ok((generated, previewed));
                 }
                 Err(error) if may_retry && conversion.correct_problems(error.problems()) => {}
-                // The previous round's automatic edit may have made the template invalid. In that
-                // case, fall back to the last valid template and its preview. That preview still
-                // lists the change that the edit was meant to avoid.
+                // The last automatic edit may have broken the template. If so, discard that edit,
+                // and return the previous template and its preview. The preview then still shows
+                // the change that the edit tried to remove.
                 Err(error) => {
                     return last
                         .filter(|_| !error.problems().is_empty())

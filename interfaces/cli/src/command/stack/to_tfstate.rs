@@ -68,8 +68,9 @@ fn export_configuration(exported: &[u8], to: &Path) -> Outcome {
     Ok(())
 }
 
-/// Reads the existing state file at `to`, if any. `conflict` inspects that state, and returns a
-/// reason if the file must not be overwritten. In that case, this function fails.
+/// Reads the Terraform state file that the export is about to overwrite, if the file exists.
+///
+/// Fails if the callback `conflict` returns a reason why that state must not be overwritten.
 fn read_previous(
     to: &Path,
     conflict: impl FnOnce(&StateFile) -> Option<String>,
@@ -118,8 +119,8 @@ fn write(state: &StateFile, to: &Path, has_previous: bool) -> Outcome {
         output::note(&format!(
             "note: if Terraform uses a remote backend, upload this state with: terraform \
              state push {}{}",
-            // A newly created state file has a new `lineage` id, so Terraform replaces an existing
-            // state with that file only if `-force` is given.
+            // Terraform refuses to overwrite a state that has a different `lineage` id. A file
+            // written from scratch gets a new id, so pushing that file needs `-force`.
             if has_previous { "" } else { "-force " },
             to.display()
         ));
@@ -127,8 +128,8 @@ fn write(state: &StateFile, to: &Path, has_previous: bool) -> Outcome {
     Ok(())
 }
 
-/// Writes `text` to `to` atomically, with owner-only permissions. Backs up the existing file if
-/// `has_previous` is set.
+/// Writes `text` to the file `to` atomically, with owner-only permissions. If `has_previous` is
+/// set, first copies the existing file to the same path with `.backup` appended.
 fn write_atomically(to: &Path, text: &str, has_previous: bool) -> std::io::Result<()> {
     let dir = to.parent().filter(|dir| *dir != Path::new(""));
     let mut file = tempfile::NamedTempFile::new_in(dir.unwrap_or(Path::new(".")))?;

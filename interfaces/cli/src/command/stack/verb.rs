@@ -195,7 +195,8 @@ impl Cancel {
     }
 }
 
-/// The common flow of these commands: send a request, then wait for the goal if `--wait` is given.
+/// The shared implementation of simple stack commands, such as `pause` and `delete`. Sends a single
+/// request and, with `--wait`, waits until the stack reaches `goal`.
 pub(super) struct StackOperation<'a> {
     pub(super) target: &'a StackArgs,
     pub(super) wait: &'a WaitArgs,
@@ -286,8 +287,8 @@ impl Check {
         let index = reply.index;
         let has_read_failures = !reply.failures.is_empty();
         let signals_drift = self.detailed_exitcode || self.report_only;
-        // Count actions that await approval as drift. Their resources differ from the template, but
-        // the drift check skips them.
+        // The drift check skips a resource whose action is waiting for an operator's approval. Such
+        // a resource still differs from the template, so count it as drifted.
         let held = match signals_drift {
             true => held_actions(&session.client, &stack).await?,
             false => Vec::new(),
@@ -340,8 +341,10 @@ impl Check {
     }
 }
 
-/// Lists the actions that await approval. Returns an empty list for members of earlier releases,
-/// which never hold actions and do not implement this RPC.
+/// Lists the stack's actions that are waiting for an operator's approval.
+///
+/// Calls `list_held` only if the stack reports such actions. Older members lack that RPC, but
+/// always report a count of 0.
 async fn held_actions(client: &Client, stack: &StackName) -> Outcome<Vec<v1::HeldAction>> {
     let current = client.show_stack(stack, Read::default()).await;
     match current.map_err(failure)?.held {
@@ -350,11 +353,13 @@ async fn held_actions(client: &Client, stack: &StackName) -> Outcome<Vec<v1::Hel
     }
 }
 
-/// Warns that the drift check skipped the resources with pending work, so that "no drift" is not
-/// mistaken for a converged stack.
+/// Prints notes about the limits of a drift check.
 ///
-/// For a Terraform configuration, also warns that `--report-only` did not record the drift, so a
-/// later plan shows the drift only with `-refresh=true`.
+/// The check skips resources that still have pending work. A note points this out, because "no
+/// drift" would otherwise suggest that the stack is up to date.
+///
+/// `--report-only` does not store the drift that it finds. For a Terraform configuration, a note
+/// explains that a later plan needs `-refresh=true` to see that drift.
 async fn note_report_limits(client: &Client, stack: &StackName, has_unrecorded_drift: bool) {
     let Ok(current) = client.show_stack(stack, Read::default()).await else {
         return;

@@ -32,7 +32,7 @@ const MAX_ATTEMPTS: usize = 5;
 /// or three levels.
 const MAX_DEFERRED_ROUNDS: usize = 20;
 
-/// The settings with which plans are shown, confirmed and applied.
+/// Shows the plans of a Terraform configuration, asks for confirmation, and applies them.
 struct Applier<'a> {
     ctx: &'a CliContext,
     session: &'a Session,
@@ -108,10 +108,10 @@ pub(in crate::command::plan) async fn apply_saved(
     outcome
 }
 
-/// Refuses to create a stack whose objects may already be managed elsewhere.
+/// Fails if creating the stack could duplicate existing infrastructure.
 ///
-/// Fails if `unused_state` is set. The string describes a Terraform state or local Anneal state
-/// that was not imported. A new stack would create the objects of that state a second time.
+/// `unused_state` is `Some` if the directory has a Terraform state or local Anneal state that was
+/// not imported. The string describes that state for the error message.
 pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) -> Outcome {
     let Some(state) = unused_state else {
         return Ok(());
@@ -144,7 +144,8 @@ fn destroys_stack(request: &ConfigurationRequest) -> bool {
     has_setting(request, |it| it.destroy && it.targets.is_empty())
 }
 
-/// Returns the failure to report if `error` means that the plan is stale.
+/// Checks whether the cluster rejected a plan as out of date, for example because the stack changed
+/// after planning. If so, returns the error to show to the user.
 fn staleness(error: &Error, stack: &StackName) -> Option<Failure> {
     if matches!(error, Error::BaseMoved(_) | Error::AlreadyExists(_)) {
         return Some(stale_plan(stack));
@@ -201,8 +202,10 @@ impl<'a> Applier<'a> {
         }
     }
 
-    /// Plans and applies the deferred blocks, which could not be planned until the plan `applied`
-    /// had been applied. Repeats until a plan defers no more blocks.
+    /// Finishes applying a Terraform configuration that needs more than one plan.
+    ///
+    /// The plan `applied` left out (deferred) any block that depends on values known only after an
+    /// apply. This method plans and applies again until no deferred block remains.
     async fn apply_deferred(
         &self,
         mut request: ConfigurationRequest,
@@ -211,8 +214,8 @@ impl<'a> Applier<'a> {
         if destroys_stack(&request) {
             return Ok(());
         }
-        // The plan that was just applied has already imported the Terraform state and performed the
-        // `--replace` replacements. Do not repeat either in the follow-up plans.
+        // `request` is reused for the follow-up plans. Clear the state import and the `--replace`
+        // list, because the first plan has already carried out both.
         request.terraform_state = None;
         request.header.replace.clear();
         if let Some(settings) = &mut request.header.configuration {
@@ -248,11 +251,11 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Like [`Self::review`], for a follow-up plan. A follow-up plan covers the blocks that could
-    /// not be planned until an earlier plan was applied.
+    /// Like [`Self::review`], for a follow-up plan. Some Terraform blocks can be planned only after
+    /// the first plan has been applied, so they get a plan of their own.
     ///
-    /// With `--yes`, fails if the plan updates, replaces or deletes an object, because the operator
-    /// has not seen this plan.
+    /// `--yes` approves a follow-up plan only if the plan just creates objects. Any update,
+    /// replacement or deletion is an error, because the operator has not seen it.
     async fn review_deferred(
         &self,
         request: &ConfigurationRequest,
@@ -305,8 +308,10 @@ impl<'a> Applier<'a> {
         Ok(())
     }
 
-    /// Submits `plan` and waits for the result. A plan that changes no object is submitted too, to
-    /// update the source files, credentials and lifecycle settings that the stack stores.
+    /// Submits `plan` and waits for the result.
+    ///
+    /// Even a plan without changes is submitted. The stack also stores source files, credentials
+    /// and lifecycle settings, which may need updating.
     async fn submit(
         &self,
         request: &ConfigurationRequest,
@@ -330,8 +335,9 @@ impl<'a> Applier<'a> {
             }
         };
         let mut change = CommittedChange::submitted(stack, &reply).with_watch(watch);
-        // Skip the final drift check of external objects, which the stack reads but does not
-        // manage. The check could start repairs that the plan did not list.
+        // After waiting for a change, the CLI normally re-reads the stack's external objects, which
+        // the stack uses but does not manage. Skip that step here, because finding drift could
+        // start repairs that were not in the plan.
         change.refresh_external = false;
         let goal = match destroys_stack(request) {
             true => Goal::Deleted,
@@ -343,8 +349,8 @@ impl<'a> Applier<'a> {
         if is_last || ctx.format() == OutputFormat::Table {
             finish_with_goal(ctx, session, change, goal, wait_mode).await?;
         } else {
-            // Some blocks were deferred to a follow-up plan, so wait without printing a result yet.
-            // Scripts expect the whole command to print a single JSON object.
+            // Another plan will follow this plan, and the output format is JSON. Scripts expect a
+            // single JSON object, so wait silently and print only the last plan's result.
             session.start_executing();
             wait_quietly(ctx, session, change, goal, wait_mode).await?;
         }
@@ -352,8 +358,8 @@ impl<'a> Applier<'a> {
     }
 }
 
-/// Builds the error for a partially applied Terraform configuration: an earlier plan succeeded, but
-/// the blocks that were deferred to a follow-up plan were not applied.
+/// Builds the error for an `apply` that stopped partway. Some Terraform configurations need several
+/// plans in sequence. Here, an earlier plan was applied, but a later plan was not.
 fn incomplete(reason: &str) -> Failure {
     let hint = "the earlier changes remain applied; to review and apply the rest, run `anneal \
                 apply` again";

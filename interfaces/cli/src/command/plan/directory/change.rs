@@ -27,8 +27,8 @@ pub(super) struct Change {
     is_name_derived: bool,
     /// The arguments of `--tag`, if any.
     tags: Option<Vec<String>>,
-    /// Describes a Terraform state or local Anneal state that already exists in the directory. Used
-    /// in messages that warn that a new stack would create the objects of that state a second time.
+    /// Description of an existing Terraform state or local Anneal state in the directory, for use
+    /// in warnings. A new stack would duplicate the objects recorded in that state.
     other_state: Option<String>,
     pub(super) stack_exists: bool,
 }
@@ -90,8 +90,10 @@ impl Change {
         })
     }
 
-    /// Looks up the target stack and records whether it exists. For a new stack, or if `--tag`
-    /// replaces the tags, adds a tag to the request that identifies the configuration's directory.
+    /// Finds the stack for this directory, and sets `stack_exists`.
+    ///
+    /// A stack records its source directory in a tag. This method adds that tag to the request if
+    /// the stack is new, or if `--tag` would otherwise remove the tag.
     pub(super) async fn select_stack(&mut self, session: &Session) -> Outcome {
         let (name, identity) = (self.request.stack(), &self.identity);
         let stack = match self.is_name_derived {
@@ -112,9 +114,10 @@ impl Change {
         Ok(())
     }
 
-    /// Describes the existing Terraform state or local state whose objects this plan would
-    /// duplicate. Returns `None` if the stack already exists, because the stack then supersedes
-    /// that state.
+    /// Returns a description of a Terraform state or local Anneal state that exists in the
+    /// directory but is not used. A new stack would create that state's objects a second time.
+    ///
+    /// Returns `None` if the stack already exists, because the stack then replaces that state.
     pub(super) fn unused_state(&self) -> Option<&str> {
         self.other_state.as_deref().filter(|_| !self.stack_exists)
     }
@@ -122,8 +125,8 @@ impl Change {
     pub(super) fn saved(&self, cluster_id: String, plan: &ConfigurationPlan) -> SavedPlan {
         let mut saved = SavedPlan::of_configuration(cluster_id, &self.request, plan);
         saved.unused_state = self.unused_state().map(str::to_owned);
-        // `anneal apply FILE` prints `saved.text`. If the plan was rendered in Terraform's JSON
-        // format, that text contains secrets, so replace the text with a one-line summary.
+        // A plan in Terraform's JSON format contains secrets, and `anneal apply FILE` would print
+        // them. Save a one-line summary as the plan's text instead.
         if has_setting(&self.request, |it| it.terraform_json) {
             let (counts, replaced) = (&plan.summary, plan.summary.replace);
             let (added, deleted) = (counts.create + replaced, counts.delete + replaced);

@@ -117,9 +117,8 @@ impl Plan {
             _ => Ok(()),
         });
         match printed {
-            // If the reader closed standard output, as `head` does, printing returns a `Failure`
-            // whose exit code is 0. Ignore that failure, so that `--detailed-exitcode` still exits
-            // with 2 if the plan has changes.
+            // A `Failure` with exit code 0 means a closed pipe, as in `anneal plan | head`. Ignore
+            // that failure, so that `--detailed-exitcode` can still report changes with code 2.
             Err(failure) if failure.code() != 0 => Err(failure),
             _ => Ok(plan.summary.has_changes),
         }

@@ -29,8 +29,8 @@ pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {
     } else {
         let has_color = has_setting(&change.request, |it| it.color);
         write_text(&mut out, &plan.document, has_color)?;
-        // Print the note about unimported state on standard output, after the plan. CI pipelines
-        // publish only standard output, so readers would miss the note on standard error.
+        // The note warns about an existing state that the plan does not import. Print the note on
+        // standard output, because CI pipelines publish only that stream with the plan.
         note.map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
     }
     out.finish()?;
@@ -38,7 +38,8 @@ pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {
     Ok(())
 }
 
-/// Writes the text of a plan, with or without the colors that the text contains.
+/// Writes a rendered plan. The ANSI color codes in `document` are kept if `has_color` is set, and
+/// removed otherwise.
 pub(super) fn write_text(out: &mut Out, document: &[u8], has_color: bool) -> Outcome {
     let text = String::from_utf8_lossy(document);
     let mut parts = text.split("\x1b[");
