@@ -33,8 +33,8 @@ pub(crate) struct ApplyContext<'s> {
     events: Vec<Event>,
     /// Resources to evaluate before the entry finishes.
     pub(crate) to_evaluate: VecDeque<ResourceId>,
-    /// Resources that may have an instance to remove from the state, without deleting its object,
-    /// because of `deletion_policy: retain`.
+    /// Resources to check for obsolete instances with `deletion_policy: retain`. Such an instance
+    /// is removed from the state, and its object is left in place.
     pub(crate) retaining: BTreeSet<ResourceId>,
     /// Resources that have just settled and whose dependents still need to be notified. Processed
     /// last in, first out.
@@ -45,8 +45,10 @@ pub(crate) struct ApplyContext<'s> {
     /// How many more dependents this log entry may notify that a dependency has become settled or
     /// unsettled. Later entries notify the rest.
     pub(crate) notifications_left: usize,
-    /// Stacks that have advanced in notifying the dependents of their resources. The new position
-    /// (cursor) must still be written to each stack's row.
+    /// Stacks whose stored notification progress is out of date.
+    ///
+    /// Notifying a resource's dependents can span several log entries, so the stack's row stores
+    /// how far that work has got. These rows must be updated before the entry finishes.
     pub(crate) stale_cursors: BTreeSet<StackId>,
     /// The author of the change, as reported by the client.
     pub(crate) author: Option<Text>,
@@ -173,8 +175,8 @@ impl<'s> ApplyContext<'s> {
         self.touched.to_check.insert(id);
     }
 
-    /// Adds a row to this log entry's writes. Used for rows that have no in-memory copy from which
-    /// they could be built at the end of the entry.
+    /// Writes a row directly. Most rows are instead generated from the in-memory state at the end
+    /// of the log entry. Use this method for data that is not held in memory.
     pub(crate) fn put(&mut self, key: RowKey, value: RowValue) {
         self.rows.insert(key, Some(value));
     }

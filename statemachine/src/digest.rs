@@ -109,7 +109,8 @@ pub fn missing_value() -> Digest {
 /// A reference without a matching input is hashed as [`missing_value`]. Unreferenced inputs are
 /// ignored.
 pub fn fingerprint(definition: Digest, references: &[Reference], inputs: &[Input]) -> Digest {
-    // A group has an input per member, so a search for each reference would take quadratic time.
+    // Sort the inputs and match them with the references in a single pass. A group has one input
+    // per member, so searching for each reference separately would take quadratic time.
     fn key(input: &Input) -> (&Text, Option<&Text>) {
         (&input.resource, input.attribute.as_ref())
     }

@@ -33,11 +33,11 @@ pub struct Event {
     /// The message in its storage encoding, which is not meant for display. Use [`Event::message`]
     /// to decode it.
     pub text: String,
-    /// The stack action, such as an update, that this event starts or ends. The result is `None`
-    /// for a start.
+    /// The stack operation, such as an update, that this event starts or ends. The inner result is
+    /// `None` for a start.
     ///
-    /// An event about a resource that failed or waits for a signal uses this field differently: it
-    /// holds the action that was attempted.
+    /// If the event reports that a resource has failed or is waiting for a signal, this field
+    /// instead holds the action that was attempted on that resource.
     pub action: Option<(StackAction, Option<StackActionResult>)>,
 }
 
@@ -51,8 +51,8 @@ impl Event {
 /// When an action on an instance started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActionStart {
-    /// The log index at which the action was first assigned to an engine. 0 if an earlier event has
-    /// already reported the start of this action.
+    /// The log index at which the action was first assigned to an engine. 0 means that the start
+    /// must not be reported again, because an earlier event already did so.
     pub index: u64,
     /// Wall time of the latest assignment, in milliseconds since the Unix epoch.
     pub wall_ms: u64,

@@ -73,7 +73,8 @@ kinds! {
     Gone = "gone",
     /// An instance was removed from the state without deleting its object.
     Forgotten = "forgotten",
-    /// A physical id from a late report was recorded.
+    /// An engine reported a result after its assignment had ended. Only the physical id was
+    /// recorded.
     IdKept = "id_kept",
     /// An instance's drift status changed.
     Drifted = "drifted",
@@ -106,7 +107,8 @@ kinds! {
 }
 
 impl EventKind {
-    /// Returns whether an event of this kind can start or end a stack action.
+    /// Returns whether an event of this kind can mark the start or end of an operation on a whole
+    /// stack, such as an update.
     pub(crate) fn carries_stack_action(self) -> bool {
         use EventKind::{
             Checked, Checking, Converged, Deleted, Revised, SnapshotTaken, Stuck, Unchanged,

@@ -57,7 +57,8 @@ impl StackId {
 }
 
 impl InstanceId {
-    /// Returns the stack whose [inbox](StackId::inbox) has this id, or `None` for a real instance.
+    /// Signals sent to a whole stack are stored under a special instance id, the stack's
+    /// [inbox](StackId::inbox). Returns that stack if this id is an inbox, and `None` otherwise.
     pub const fn inbox_owner(self) -> Option<StackId> {
         match self.0 & INBOX_BIT {
             0 => None,

@@ -35,8 +35,8 @@ pub enum Feature {
     ReplanReplacementOnRetry,
     /// Members maintain a digest of their row changes and compare digests with each other.
     StateDigests,
-    /// Resources can reference existing objects without managing them. Engines of the first release
-    /// would create and delete such objects.
+    /// Resources can reference existing objects without managing them. An engine of the first
+    /// release would treat such a resource as managed, and would create and delete its object.
     ExternalReferences,
     /// Resources can import existing objects.
     Imports,
@@ -48,8 +48,8 @@ pub enum Feature {
     /// A call that an engine declined is treated as having no effect, even if its deadline has not
     /// passed.
     DeclinedCallsHaveNoEffect,
-    /// The object of a removed resource normally outlives its dependents. With this feature, the
-    /// object is deleted early if another resource needs its name.
+    /// If another resource needs the name of a removed resource's object, that object is deleted
+    /// early. Without this feature, the deletion always waits for the object's dependents.
     NeededNamesAreFreed,
     /// Revisions record their author.
     RevisionAuthors,
@@ -57,9 +57,9 @@ pub enum Feature {
     ResultsHaveRemarks,
     /// An operator can remove an instance from the state if its object cannot be deleted.
     ForgetUndeletable,
-    /// Applies when the results of a chunk (an ordered batch of actions) are lost. If a probe shows
-    /// that one create in the chunk had no effect, the creates of its dependents are treated as
-    /// never started.
+    /// Simplifies recovery when an engine dies during an ordered batch of creates. If a probe shows
+    /// that one create had no effect, the engine cannot have reached the creates that depend on it.
+    /// Those creates are treated as never started.
     FollowersWereNotCalled,
     /// Access tokens and certificate revocations are stored.
     AccessControl,
@@ -76,8 +76,8 @@ pub enum Feature {
     /// Stacks can be abandoned, checked in the background, suspended, tagged and snapshotted.
     /// Objects can be marked unhealthy.
     StackOperations,
-    /// A change can be flagged as an automatic re-expansion of the template rather than a user's
-    /// submission.
+    /// A change can be flagged as automatic: the cluster recompiled the stored template, and no
+    /// user submitted the change.
     AutomaticRevisions,
     /// Events include the physical id of their instance.
     EventPhysicalIds,
@@ -105,14 +105,14 @@ pub enum Feature {
     /// Marking the health of a nested template or a group applies to every object inside it. Marked
     /// objects are deleted after their dependents.
     NestedResourcesAreMarked,
-    /// The member numbers of a scaling group can have gaps. An older leader would assume that they
-    /// are consecutive, and delete healthy members.
+    /// The members of a scaling group need not be numbered consecutively, as in 0, 2, 3. A leader
+    /// that runs an older release would assume consecutive numbers and delete healthy members.
     ScalingGroupsHaveGaps,
     /// Engines report the scope (location and account) within which a physical id is unique. Two
     /// instances with equal ids conflict only if their scopes overlap.
     IdsAreScoped,
-    /// The state machine rejects the deletion of an instance with `deletion_policy: retain` even if
-    /// the deletion is part of a chunk (an ordered batch of actions).
+    /// `deletion_policy: retain` is also enforced for deletes that are assigned as part of a batch
+    /// (chunk). The state machine rejects such an assignment.
     ChunksSpareRetained,
     /// Provider text that could be mistaken for one of Anneal's own messages is escaped before it
     /// is stored.
@@ -121,14 +121,18 @@ pub enum Feature {
     /// repairs, such as recreating many vanished objects at once, wait for approval. Resources can
     /// be read-only and can ignore changes to properties.
     ConsentRequired,
-    /// A hook on a nested template or group also covers the resources inside. If resubmitting an
-    /// unchanged template triggers a hook or a replacement, the update stays in progress until the
-    /// stack converges again. `restricted_actions` also forbids a replacement caused by a change of
+    /// Hooks on a nested template or group also cover the resources inside.
+    ///
+    /// The feature includes two related changes. First, resubmitting an unchanged template can
+    /// trigger a hook or a replacement, and the update then stays in progress until the stack
+    /// converges. Second, `restricted_actions` also forbids a replacement caused by a change of
     /// resource type.
     CompositeHooks,
-    /// Software deployments can run on `DELETE` and `SUSPEND`. To support this, a delete can wait
-    /// for a signal, and suspending a stack can take several revisions. Also, the signal that
-    /// completes a create does not count as an update.
+    /// Software deployments can run on `DELETE` and `SUSPEND`.
+    ///
+    /// This involves three changes. A delete can wait for a signal. Suspending a stack can take
+    /// several revisions. The provider call that delivers a create's signal does not count as an
+    /// update.
     LifecycleDeployments,
     /// Members of groups can have names other than numbers, and nested stacks can be updated
     /// directly.
@@ -148,14 +152,17 @@ pub enum Feature {
     /// Stacks can be declared by Terraform configurations. Their plans list explicit actions for
     /// the state machine to perform (see `PlannedActions`).
     Configurations,
-    /// Stacks can read the outputs of other stacks. This needs a feature level because an older
-    /// member would omit the caller's roles when it forwards the submission to the leader.
+    /// Stacks can read the outputs of other stacks.
+    ///
+    /// The leader needs the caller's roles for this. A member that runs an older release would drop
+    /// those roles when forwarding the request.
     StackOutputs,
     /// Namespaces can have a policy, secrets, webhooks and plans under review, and credentials can
     /// grant the planner role.
     Namespaces,
-    /// Signals can be sent to a stack as a whole, which stores them in its inbox. An action can
-    /// poll for an external condition without the polls counting as failed attempts.
+    /// Enables two ways for a workflow to wait. A signal can be sent to a whole stack, which stores
+    /// the signal in its inbox. An action can also poll for an external condition, and the polls do
+    /// not count as failed attempts.
     FlowWaits,
 }
 
@@ -386,9 +393,10 @@ fn signals_unsupported() -> ActionResult {
     })
 }
 
-/// Adapts a result for a cluster without `Feature::FlowWaits`. A `Pending` failure becomes
-/// `Transient`, so polling uses up retries. A wait for signals sent to the stack becomes a
-/// permanent failure.
+/// Rewrites an action result for a cluster that does not support `Feature::FlowWaits` yet.
+///
+/// `Pending` ("poll again later") becomes a transient error, so each poll uses up a retry. A
+/// request to wait for a signal to the whole stack becomes a permanent failure.
 fn downgrade_flow_wait(result: &mut ActionResult) {
     match result {
         ActionResult::Failed(failure) if failure.class == ErrorClass::Pending => {

@@ -18,8 +18,8 @@ pub enum LoadError {
     /// A row refers to a row that does not exist.
     #[error("row {0:?} references {1}, which does not exist")]
     Dangling(RowKey, String),
-    /// Running the convergence rules after loading would change this row. Those rules run at the
-    /// end of every log entry, so correctly saved rows would need no change.
+    /// The stored row differs from what the convergence rules compute after loading. The same rules
+    /// ran before the row was saved, so a correctly saved row would not change.
     #[error("the rows are inconsistent: loading would change {0:?}")]
     NotAtRest(RowKey),
 }

@@ -14,8 +14,10 @@ pub use differences::{PropertyDifference, decode_differences, encode_differences
 
 use crate::id::Text;
 
-/// The name of the argument that holds a physical id. The API always masks this argument for
-/// viewers, because an id may be derived from a secret and remain in use after the secret is gone.
+/// The name of the message argument that holds a physical id.
+///
+/// The API always masks this argument for users with the viewer role. An id may be derived from a
+/// secret, and may remain in use after that secret has been removed.
 pub const PHYSICAL_ID: &str = "physical_id";
 
 /// Documentation for a message code, used in the reference manual.

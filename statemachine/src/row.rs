@@ -156,9 +156,10 @@ pub struct ResourceRow {
 /// The fields of a [`ResourceRow`] that are usually unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceExtras {
-    /// Set if the provider has reported that the pending change needs a new object. Holds the
-    /// resource's desired fingerprint at that time, because the report applies only to that desired
-    /// state.
+    /// Set if the provider has reported that the pending change needs a new object.
+    ///
+    /// The value is the fingerprint of the desired state at that time. The report no longer applies
+    /// once the desired state changes.
     pub replacing: Option<Box<Digest>>,
     /// The instance that was deleted before its replacement was created. Cleared once the
     /// replacement settles.
@@ -268,19 +269,20 @@ pub struct AssignmentRow {
     /// The instance's dependencies before the action, which are restored if the assignment is
     /// declined.
     pub requires_before: Box<[InstanceId]>,
-    /// The instance's dependencies if the action succeeds. While the action runs, both the old and
-    /// the new dependencies apply.
+    /// The dependencies that the instance will have if the action succeeds. While the action runs,
+    /// the instance depends on both the old and the new set.
     pub requires_after: Box<[InstanceId]>,
     /// Set for the first attempt to delete the instance. If the engine declines that attempt, the
     /// instance can still be put back into use.
     pub first_delete: bool,
-    /// Dependents that were detached when the deletion started, because this instance is deleted
-    /// before its replacement is created.
+    /// The instances that still depended on this instance when its deletion started. Their
+    /// dependency edges were removed, because this instance must be deleted before its replacement
+    /// can be created.
     pub detached: Box<[InstanceId]>,
 }
 
-/// Describes the create, update or delete that is being attempted on an object. Unlike an
-/// assignment, this record is kept across retries.
+/// The create, update or delete that is being attempted on an object. Each attempt has its own
+/// assignment to an engine, whereas this record lasts across all retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectRow {
     /// Log index of the first assignment for this change. Used as the last part of the idempotency
@@ -340,8 +342,9 @@ pub struct Output {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceRow {
     pub resource: ResourceId,
-    /// The instance id with which the provider tagged the object. Normally this instance's own id.
-    /// For a stray object that a late report revealed, the id of the instance that created it.
+    /// The instance id in the object's ownership tag. Normally this instance's own id. If this
+    /// instance only tracks a stray object for cleanup, the id of the instance that created the
+    /// object.
     pub origin: InstanceId,
     /// Capabilities of the instance's type.
     pub traits: TypeTraits,
@@ -358,11 +361,11 @@ pub struct InstanceRow {
     pub observed: ObservedState,
     /// Set once the object has been confirmed to exist.
     pub seen_present: bool,
-    /// Set once deletion has started. From then on, the instance can be put back into use only by a
-    /// plan that found its object still present (see `PlannedActions::restore`).
+    /// Set once deletion has started, which is normally irreversible. Only a plan that finds the
+    /// object still present can put the instance back into use (see `PlannedActions::restore`).
     pub delete_begun: bool,
-    /// Set if the object must be deleted rather than used. Either its create failed partway, or it
-    /// is an orphan: a stray object that a late report revealed.
+    /// Set if the object must be deleted rather than used. Either its create failed partway, or the
+    /// object is a stray (orphan) that an engine reported after its assignment had ended.
     pub tainted: bool,
     /// Set if the result of any past call for this instance may have been lost.
     pub had_lost_call: bool,

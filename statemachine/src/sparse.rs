@@ -6,7 +6,8 @@
 use std::fmt;
 use std::ops::Deref;
 
-/// A type whose default value can be borrowed without being constructed.
+/// A type that provides a `'static` reference to its default value, so that callers need not
+/// construct one.
 pub trait SharedDefault: Default + PartialEq + 'static {
     /// Returns a value that equals `Self::default()`.
     fn shared_default() -> &'static Self;

@@ -71,8 +71,8 @@ pub enum WaitReason {
     HostsDiffer(Text, Text),
     /// The required host has no live engine.
     HostGone(Text),
-    /// An engine was lost during a call. Only the same host can determine the result, but it has no
-    /// live engine.
+    /// An engine died during a provider call. The call's result is stored only on that engine's
+    /// host, where no engine is running now.
     CallHostLost {
         /// The action whose result was lost.
         action: crate::action::Action,

@@ -114,9 +114,9 @@ pub struct Policy {
     pub allow_destructive_repair: Option<bool>,
     /// Set if the resource only reads external data, like a Terraform data source.
     ///
-    /// Every user submission reads the data again, but does not consent to deletions or
-    /// replacements that a new result causes. If a background drift check finds a new result, the
-    /// change is only reported.
+    /// The data is read again whenever a user submits the stack. If the new data requires deleting
+    /// or replacing an object, the submission does not count as approval. New data that a
+    /// background drift check finds is only reported.
     pub read_only: bool,
     /// Properties that are set on create and ignored afterwards, as JSON pointers. The empty
     /// pointer selects all properties. Only engines and the planner interpret these paths.
@@ -163,8 +163,8 @@ pub struct TypeTraits {
     /// The provider can find an object only by its physical id. If a create is interrupted before
     /// the id is known, an operator must state whether the object exists.
     pub by_id_only: bool,
-    /// Objects cannot be updated in place. If a referenced object is replaced delete-first, this
-    /// object is deleted before that replacement and recreated afterwards.
+    /// Objects cannot be updated in place. If an object that they reference is deleted ahead of its
+    /// replacement, they are deleted even earlier, and recreated afterwards.
     pub replace_only: bool,
     /// Calls keep running after their engine is lost, and only engines on the same host can
     /// determine the result. Must not be set for types that are host-bound or honour idempotency
@@ -204,8 +204,9 @@ impl TypeTraits {
     /// Returns whether actions on this type may be batched into a chunk, which a single engine
     /// executes in order.
     ///
-    /// When an engine is lost, all actions in its chunks become `Unknown`, even those that never
-    /// started. The type must therefore be able to recover without an operator.
+    /// If the engine dies, the outcome of every action in the chunk is unknown, even for actions
+    /// that never started. Batching is therefore allowed only if those outcomes can be determined
+    /// without an operator.
     pub fn is_chunkable(&self) -> bool {
         self.derived_id || (self.can_probe && !self.by_id_only)
     }
@@ -229,16 +230,19 @@ pub struct SetResource {
 /// An object that was created outside this stack and can be imported.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ExistingObject {
-    /// The provider's id for the object. If empty, the provider adopts the object that a lost
-    /// cluster created for the same resource, or creates a new one if none is found.
+    /// The provider's id for the object.
+    ///
+    /// Empty when recovering from the loss of a cluster. The provider then adopts the object that
+    /// the old cluster created for this resource, or creates a new object if none is found.
     pub physical_id: Text,
     /// Private provider data from the tool that previously managed the object, or empty.
     pub private: Bytes,
 }
 
 impl ExistingObject {
-    /// Returns whether the import has no physical id. The provider must then search for an object
-    /// that the old cluster created before the state was recovered.
+    /// Returns whether this import must search for its object, because no physical id is given.
+    /// Used after a cluster recovery, to adopt objects that the old cluster created but the
+    /// recovered state does not record.
     pub fn is_leftover(&self) -> bool {
         self.physical_id.is_empty()
     }
@@ -269,8 +273,9 @@ pub struct Difference {
     pub imports: Vec<Import>,
     /// Overrides the stack action that is reported for this change.
     pub action: Option<StackAction>,
-    /// Set if no user submitted this change. Instead, the cluster recompiled the stored template
-    /// with newer information, such as the size of a group.
+    /// Set if the cluster made this change itself, without a user's submission. The cluster does so
+    /// by recompiling the stored template when new information, such as a group's size, becomes
+    /// available.
     pub automatic: bool,
     /// The deletions and replacements that the change consents to.
     pub consent: Consent,
@@ -309,8 +314,9 @@ pub enum StackAction {
     Restore,
     /// Save the current revision as a snapshot.
     Snapshot,
-    /// The cluster recompiled the unchanged template, for example because the size of a group
-    /// became known. Users see this as part of the previous stack action.
+    /// The cluster recompiled the unchanged template by itself, for example because the size of a
+    /// group became known. Not shown to users as a separate operation, but as part of the preceding
+    /// one.
     Expand,
 }
 
@@ -488,9 +494,10 @@ pub struct StagePart {
     pub stage: RequestId,
     /// Zero-based part number. Duplicate parts are ignored.
     pub part: u32,
-    /// The stack to change, or `None` if the stack does not exist yet. Lets the state machine
-    /// compare each part with the stack on arrival, instead of counting all resources at commit
-    /// time.
+    /// The stack to change, or `None` if the stack does not exist yet.
+    ///
+    /// Knowing the stack lets the state machine count each part's resources on arrival. Otherwise
+    /// the commit would have to process all parts at once.
     pub stack: Option<StackId>,
     /// Resources to add or modify.
     pub set: Vec<SetResource>,

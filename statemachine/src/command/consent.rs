@@ -25,7 +25,8 @@ pub enum Consent {
         replace: Vec<InstanceId>,
     },
     /// Like [`Consent::Plan`], but the plan also lists actions to perform, such as forced updates.
-    /// Whether the removed resources are protected was already checked during planning.
+    /// The state machine does not check whether removed resources are protected, because the
+    /// planner has already done so.
     Actions(Box<PlannedActions>),
     /// Consents only to deleting the resources that the change removes. Used when a scaling signal
     /// resizes a group.
@@ -64,10 +65,11 @@ pub struct PlannedActions {
     pub vanished: Vec<InstanceId>,
     /// Instances to remove from the state without deleting their objects.
     pub forget: Vec<InstanceId>,
-    /// The new host for all resources of the stack, if their previous host has left the cluster.
+    /// Moves all resources of the stack to this host. Used when their previous host has left the
+    /// cluster.
     ///
-    /// Setting the host in each definition would not be enough: a resource that was removed from
-    /// the template has no new definition, but still needs a host to run its deletion.
+    /// Changing the host in each definition would miss the resources that were removed from the
+    /// template. Those have no new definition, but still need a host to run their deletion.
     pub host: Option<Text>,
 }
 

@@ -19,8 +19,9 @@ pub struct RegisterEngine {
     pub offers: Vec<Text>,
     /// Placement labels, as name-value pairs.
     pub labels: Vec<(Text, Text)>,
-    /// The incarnation that this registration replaces, or 0 for the first registration. The
-    /// command is rejected if the current incarnation differs. `None` skips the check.
+    /// The engine's expected current incarnation (the number of its latest registration), or 0 if
+    /// the engine has never registered. The command is rejected if the actual incarnation differs.
+    /// `None` skips the check.
     pub previous_incarnation: Option<u64>,
 }
 

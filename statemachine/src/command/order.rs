@@ -13,12 +13,15 @@ pub struct PlannedStep {
     pub after: Vec<u32>,
 }
 
-/// The actions of a [`PlannedStep`]. A step only orders actions: an instance is deleted only if the
-/// change removes or replaces the instance.
+/// The actions of a [`PlannedStep`].
+///
+/// A step controls when an action runs, but never causes an action. For example, a listed instance
+/// is deleted only if the change also removes or replaces that instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepActions {
-    /// Deletes these instances early. Unlike an ordinary deletion, this does not wait until their
-    /// dependents are updated or until the dependencies of their replacements have settled.
+    /// Deletes these instances without waiting for any create or update. An ordinary deletion would
+    /// wait for the instance's dependents to be updated, or for its replacement's dependencies to
+    /// be ready.
     DeleteFirst(Vec<InstanceId>),
     /// Creates or updates the named resources. The step finishes when all these resources are
     /// settled.

@@ -50,8 +50,8 @@ pub struct ReportedObject {
     pub unhealthy: bool,
     /// A note for the user about an otherwise successful action.
     pub remark: Option<Text>,
-    /// Set if the action is not complete until the resource receives a signal. Only valid for
-    /// instances that are never probed, which means types without an external object.
+    /// Set if the action is not complete until the resource receives a signal. Only types without
+    /// an external object may set this field, because their instances never need a probe.
     pub signal_wait: Option<SignalWait>,
 }
 
@@ -115,7 +115,7 @@ pub struct PartialObject {
 pub enum ProbeResult {
     /// No object was found.
     Absent,
-    /// The object exists and matches the target of the lost action.
+    /// The object exists and is in the state that the interrupted action was meant to produce.
     MatchesTarget(ReportedObject),
     /// The object exists, but is not in the state that the interrupted action was meant to produce.
     Differs(ReportedObject),
@@ -132,11 +132,11 @@ pub enum ActionResult {
     NeedsReplace {
         /// Describes the properties that force the replacement.
         reason: Text,
-        /// Set if the replacement is needed only to repair drift. The consent that a user gives by
-        /// submitting a template does not cover such a replacement.
+        /// Set if only drift, and no edit by the user, makes the replacement necessary. Submitting
+        /// a template does not count as approving such a replacement.
         is_repair: bool,
-        /// Set if the user's edit of the definition requires the replacement by itself, regardless
-        /// of any drift that is also waiting for repair.
+        /// Set if the user's edit alone requires the replacement. Pending drift may require a
+        /// replacement too, but does not affect this flag.
         is_requested: bool,
         /// Set if the old and new objects might have the same name, in which case deleting the old
         /// one could destroy the new one.
@@ -212,8 +212,8 @@ pub enum DriftObservation {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ObserveItem {
     pub instance: InstanceId,
-    /// The instance's `last_change` index when the drift check began to read the object. If the
-    /// instance has changed since, the observation is stale and is discarded.
+    /// The value of the instance's `last_change` log index when the drift check started. If that
+    /// index has advanced since, the check's result is stale and is discarded.
     pub last_change: u64,
     pub observation: DriftObservation,
 }

@@ -11,8 +11,8 @@ use crate::id::InstanceId;
 /// [`Feature::IdsAreScoped`](crate::level::Feature::IdsAreScoped) was enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct IdScope {
-    /// Digest of the place that assigns the physical ids, such as a collection in a REST API. Zero
-    /// matches any location.
+    /// Identifies where the physical id is unique, such as a collection in a REST API, as a digest.
+    /// Zero matches any location.
     pub location: u64,
     /// Digest of the account within the location. Zero matches any account.
     pub account: u64,
@@ -50,7 +50,7 @@ pub struct ReportedScope {
     /// Whether several instances in this scope may own the same object. If so, equal ids are not a
     /// conflict, and the object is deleted only with the last of these instances.
     pub shared: bool,
-    /// Fills in the missing scope of another instance that has the same physical id. Holds that
-    /// instance and the scope that the engine computed from its properties.
+    /// Another instance that has the same physical id but no stored scope, and the scope that the
+    /// engine computed for that instance. The state machine stores this scope.
     pub unscoped_holder: Option<(InstanceId, IdScope)>,
 }

@@ -147,8 +147,9 @@ impl ApplyContext<'_> {
             (true, false) => self.on_action_ended(id),
             _ => {}
         }
-        // Compare the observed state as well as the lifecycle state. A late report of an earlier
-        // action can change the observed state while another action is still running.
+        // Notify dependencies and dependents if either state changed. While an action runs, the
+        // lifecycle state stays `Running`, but a delayed result of an earlier action can still
+        // change the observed state.
         if before != after || observed_before != observed_after {
             self.wake_neighbours(id);
         }
@@ -228,8 +229,8 @@ impl ApplyContext<'_> {
         self.wake_unknown_requirers(id);
     }
 
-    /// Re-evaluates dependents in the `Unknown` state, since they may be waiting for this instance
-    /// to be probed.
+    /// Re-evaluates the instance's dependents that are `Unknown`. Dependencies are probed first, so
+    /// the probes of those dependents may have been waiting for this instance.
     pub(crate) fn wake_unknown_requirers(&mut self, id: InstanceId) {
         if self.state.unknown_instances == 0 {
             let is_unknown = |id| self.state.instance(id).row.is_unknown();
@@ -391,8 +392,8 @@ impl ApplyContext<'_> {
         self.touched.instances.insert(id);
     }
 
-    /// Sets the location and account within which an instance's physical id is unique. A `scope`
-    /// without a location is ignored, so an instance never loses its scope.
+    /// Sets the location and account within which an instance's physical id is unique. Does nothing
+    /// if `scope` has no location, so a known scope is never overwritten by an unknown scope.
     pub(crate) fn set_id_scope(&mut self, id: InstanceId, scope: IdScope) {
         let row = &self.state.instance(id).row;
         if !scope.is_scoped() || row.id_scope == scope {
@@ -535,11 +536,14 @@ impl ApplyContext<'_> {
         self.wake_blocked(id);
     }
 
-    /// Writes a tombstone, so that a late report can still be attributed to the instance.
+    /// Writes a tombstone for an instance that is being removed. An engine may still report an
+    /// object for the instance, and the tombstone identifies the stack and resource to which that
+    /// object belongs.
     fn write_tombstone(&mut self, id: InstanceId, has_vanished: bool) {
         let row = &self.state.instance(id).row;
-        // The provider may have wrongly reported a stateful object as gone. Spare such an object: a
-        // late report with the same physical id must not cause it to be deleted as an orphan.
+        // Normally, an object that an engine reports after its instance was removed is deleted as a
+        // stray. But if the provider reported a stateful object as gone, that may have been wrong.
+        // Record that such an object must be kept if it reappears.
         let is_spared = has_vanished && self.needs_consent(id);
         let resource = &self.state.resource(row.resource).row;
         let stack = &self.state.stack(resource.stack).row;
@@ -560,8 +564,8 @@ impl ApplyContext<'_> {
         self.touch_tombstone(id);
     }
 
-    /// Re-evaluates `holder`, whose object has a name that another resource needs. The conflict may
-    /// allow the object to be deleted earlier, to free the name.
+    /// Called when another resource needs the name that the object of `holder` has. Re-evaluates
+    /// `holder`, which may now be deleted early to free that name.
     pub(crate) fn wake_holder(&mut self, holder: InstanceId) {
         if self.state.has(Feature::NeededNamesAreFreed)
             && let Some(instance) = self.state.instances.get(&holder)
@@ -571,7 +575,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Re-evaluates the resources that are waiting for this instance to release a name.
+    /// Re-evaluates the resources that cannot be created while the object of `holder` has the name
+    /// that they need.
     pub(crate) fn wake_blocked(&mut self, holder: InstanceId) {
         let waiting: Vec<ResourceId> = self
             .state

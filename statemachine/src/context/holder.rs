@@ -1,8 +1,9 @@
 //! Finds the *holder* of an object: the instance that owns the object.
 //!
-//! There are two lookups. A provider plugin may give several objects the same id, so Anneal appends
-//! a suffix to form a unique *physical id*. The id without the suffix is the *display id*. Looking
-//! up the display id detects that several stacks have found the same object.
+//! An object can be looked up by two ids. The *display id* is the id that a provider plugin
+//! assigned, which is not always unique. The *physical id* is the display id plus a suffix that
+//! Anneal adds to make it unique. The lookup by display id detects when several stacks refer to the
+//! same object.
 
 use crate::command::{IdScope, TypeTraits, Value};
 use crate::context::ApplyContext;
@@ -18,8 +19,10 @@ impl ApplyContext<'_> {
     }
 
     /// Returns the realm (such as a region) that the instance will be in once `definition` is
-    /// applied. If `definition` is no longer the desired one, its realm is unknown, so this returns
-    /// the instance's current realm.
+    /// applied.
+    ///
+    /// The realm is stored only for the resource's desired definition. For any other definition,
+    /// returns the instance's current realm.
     pub(crate) fn realm_of(&self, id: InstanceId, definition: Digest) -> u32 {
         let row = &self.state.instance(id).row;
         let resource = self.state.resource(row.resource);
@@ -51,16 +54,16 @@ impl ApplyContext<'_> {
         id: InstanceId,
         physical_id: &str,
     ) -> Option<InstanceId> {
-        // The create collided with the object, so the object is visible from this account even if
-        // another account owns it. Search for the owner in all accounts.
+        // A create can conflict with an object that belongs to another account. Search for the
+        // owning instance in all accounts.
         let scope = self.scope_of(id).in_any_account();
         let in_scope = self.state.other_holders(id, physical_id, scope).next();
         if in_scope.is_some() || !self.reported.shared {
             return in_scope;
         }
-        // No owner is in this scope. But with `shared` ids, the scope is computed from the
-        // definition, so the owner may be stored under the scope of an older definition. Search all
-        // scopes for an instance of this stack that is being replaced or removed.
+        // No owner was found in this id scope. For `shared` ids, however, the scope is derived from
+        // the definition, so an older instance may have the same object under a different scope.
+        // Search all scopes, but accept only an instance of this stack that is due for deletion.
         let stack_of = |id: InstanceId| {
             let resource = self.state.instance(id).row.resource;
             self.state.resource(resource).row.stack
@@ -71,8 +74,9 @@ impl ApplyContext<'_> {
         all.find(|holder| !self.state.wanted(*holder) && stack_of(*holder) == stack_of(id))
     }
 
-    /// Returns another instance that already owns `physical_id`, if that prevents `id` from owning
-    /// the object. Used for ids that are unique only within an `IdScope`.
+    /// Checks whether instance `id` may own the object with `physical_id`, and returns the
+    /// conflicting owner if not. Used for ids that are unique only within a location and account
+    /// (`IdScope`).
     fn scoped_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
         let row = &self.state.instance(id).row;
         if row.seen_present && row.physical_id.as_deref() == Some(physical_id) {
@@ -96,8 +100,9 @@ impl ApplyContext<'_> {
     /// Returns the instance that owns `physical_id` in `traits.realm` (the provider's target, such
     /// as a region).
     ///
-    /// Ignores instances whose ids are unique only within an `IdScope`. Only engines can compute
-    /// scopes, so conflicts with those instances are detected later, when an engine reports.
+    /// Instances that have an `IdScope` (a location and account) are not searched. Only an engine
+    /// can compute the scope of `physical_id`, so a conflict with those instances is detected
+    /// later, from the engine's report.
     pub(crate) fn holder_of_object(
         &self,
         type_name: &str,
@@ -114,9 +119,9 @@ impl ApplyContext<'_> {
         })
     }
 
-    /// Returns the instances other than `id` whose display id (the physical id without its
-    /// disambiguating suffix) matches that of `physical_id`. Searches only the realm of `id`, such
-    /// as its region.
+    /// Returns the other instances that have the same provider-assigned id as `physical_id`. The
+    /// suffix that Anneal adds to make ids unique is ignored. Only the region, project or account
+    /// of instance `id` is searched.
     fn others_with_display_id(
         &self,
         id: InstanceId,
@@ -144,12 +149,12 @@ impl ApplyContext<'_> {
         exact.or_else(|| self.others_with_display_id(id, physical_id).next())
     }
 
-    /// Checks whether the object that an engine reported for `id` already belongs to another
-    /// instance, and returns that instance.
+    /// Returns another instance that already owns the object which an engine reported for `id`.
     ///
-    /// Two physical ids can name the same object and differ only in their disambiguating suffix.
-    /// Ids are therefore also compared without the suffix if the object was looked up rather than
-    /// created: after an import, or after a lost create whose host can no longer report the result.
+    /// Anneal may append a suffix to a provider's id to make it unique. If an existing object was
+    /// looked up, its owner may have the same id with a different suffix, so the suffix is ignored.
+    /// This applies after an import, and after an interrupted create whose host can no longer
+    /// supply the result.
     pub(crate) fn holder_of_reported(
         &self,
         id: InstanceId,
@@ -172,17 +177,18 @@ impl ApplyContext<'_> {
             });
         let display = display_id(self.type_name_of(id), physical_id);
         match import {
-            // The imported id includes the suffix that tells apart objects with the same provider
-            // id, so only an exact match is a conflict.
+            // The imported id already has the suffix that Anneal adds to distinguish objects with
+            // the same provider id. The id is therefore unique, and only an exact match is a
+            // conflict.
             Some(object) if object.physical_id.contains(ID_SUFFIX_SEPARATOR) => {
                 self.other_holder(id, physical_id)
             }
             Some(object) if *object.physical_id == *display => {
                 self.other_holder_of_object(id, physical_id)
             }
-            // The provider reported a different id from the one that the import specified. Some
-            // providers give many objects the same display id, so an instance with that display id
-            // counts as the owner only if its attributes match too.
+            // The provider returned a different id from the id that was imported. Some providers
+            // give many objects the same id, so a match without Anneal's suffix proves little.
+            // Accept such a match only if the attributes agree too.
             Some(_) => self.other_holder(id, physical_id).or_else(|| {
                 let mut by_display_id = self.others_with_display_id(id, physical_id);
                 by_display_id.find(|holder| self.attributes_match(*holder, values))

@@ -44,8 +44,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Updates reference counts when the definitions that an instance uses change from `before` to
-    /// `after`. Positions with the same digest are skipped.
+    /// An instance's row refers to up to three reference-counted definitions. Updates the counts
+    /// when those references change from `before` to `after`.
     pub(super) fn replace_definitions(
         &mut self,
         before: [Option<Digest>; 3],

@@ -245,11 +245,12 @@ fn insert_resource(
     Ok(())
 }
 
-/// Builds the index of dependents and counts each resource's unsettled dependencies.
+/// Builds the index of dependents, and counts each resource's unsettled (not yet up-to-date)
+/// dependencies.
 ///
-/// At this stage of loading, every dependency counts as unsettled, with one exception. If a
-/// dependency is still notifying its dependents that it became unsettled, those not yet notified
-/// count it as settled.
+/// At this stage of loading, all dependencies count as unsettled. The exception is a dependency
+/// that was partway through telling its dependents that it had become unsettled. Dependents that
+/// were not told yet must still count it as settled.
 fn link_resources(state: &mut State) -> Result<(), LoadError> {
     for (id, resource) in state.resources.iter_mut() {
         for required in &resource.row.requires {

@@ -1,8 +1,8 @@
 //! The encoding used to store messages in event rows and retry rows.
 //!
-//! The first releases stored messages as English sentences. Replaying their logs must produce the
-//! same bytes, so those sentences now serve as a frozen encoding, which the API decodes and never
-//! displays. Text that matches no pattern is decoded as [`Message::External`].
+//! Messages are stored as English sentences, because the first releases did so and replaying their
+//! logs must produce the same bytes. The sentences are never displayed. The API parses them back
+//! into structured messages. Text that matches no known sentence becomes [`Message::External`].
 
 mod patterns;
 

@@ -15,8 +15,9 @@ pub enum Origin {
     /// A user submitted the change without a plan. This consents to replacing both the changed
     /// resource and any dependents that the change affects.
     Submission = 1,
-    /// The change comes from an applied plan, or is a removal caused by a scaling signal. Unlike
-    /// with `Submission`, affected dependents do not inherit the consent.
+    /// The change comes from an applied plan, or is a removal caused by a scaling signal. The
+    /// consent covers only this resource. With `Submission`, it would also cover affected
+    /// dependents.
     Plan = 2,
     /// Anneal started the change itself, for example to repair drift.
     Automatic = 3,
@@ -51,31 +52,34 @@ impl std::fmt::Debug for Cause {
     }
 }
 
-/// A stack's consent state. Consent is recorded with a log index, and is compared with the indexes
-/// here to decide whether it is still valid.
+/// Determines whether earlier consent to destructive actions in a stack is still valid. Each
+/// submission or approval is stored with its log index, which is compared with the indexes in this
+/// struct.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StackConsent {
     /// The log index at which the stack last converged. Submissions and approvals up to this index
-    /// no longer count as consent.
+    /// no longer permit destructive actions.
     ///
-    /// Zero if the stack has not converged since the cluster began to require consent. Work that an
-    /// earlier release started is then treated as if a user had submitted every resource.
+    /// Zero if the stack has not converged since the cluster began to require consent. Unfinished
+    /// work from an earlier release then counts as approved, as if a user had submitted every
+    /// resource.
     pub converged_at: u64,
     /// The log index of the last applied plan. Submissions and approvals from before this index no
     /// longer count as consent.
     pub planned_at: u64,
-    /// The log index at which the stack last began to repair drift or to read a read-only resource
-    /// again. Earlier approvals do not cover the resulting changes.
+    /// The log index of the stack's latest drift repair, or of the latest refresh of a read-only
+    /// resource. Approvals given before this index do not apply to the resulting changes.
     pub drifted_at: u64,
     /// Recent disappearances of objects, with at most one entry per provider.
     pub vanished: Vec<VanishCount>,
-    /// The last applied plan. Set only for a stack whose plans list explicit actions, as those of a
-    /// Terraform configuration do.
+    /// The last applied plan. Stored only if the plan lists explicit actions, as the plan of a
+    /// Terraform configuration does.
     pub plan: Option<Arc<AppliedPlan>>,
 }
 
-/// The parts of a stack's last [`PlannedActions`](crate::command::PlannedActions) that are stored
-/// because they stay in effect after the plan is committed.
+/// The action order and the skipped instances of a stack's last plan. Unlike the rest of
+/// [`PlannedActions`](crate::command::PlannedActions), these stay in effect after the plan is
+/// committed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct AppliedPlan {
     /// The order in which the plan's actions must run. Cleared when the stack converges or gets a
@@ -96,19 +100,23 @@ pub struct VanishCount {
     pub since_ms: u64,
 }
 
-/// Tracks how far a resource has processed the changes that no user requested, such as drift
-/// repairs. Positions are log indexes.
+/// A resource's progress on changes that no user requested, such as drift repairs. Each change is
+/// identified by its log index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AutomaticChanges {
-    /// The log index at which an unfinished automatic change, such as a drift repair, began on this
-    /// resource. 0 if there is none. Changes inherited from dependencies are not recorded here.
+    /// The log index at which this resource began an automatic change, such as a drift repair. 0 if
+    /// no such change is in progress. A change that merely follows from a dependency's automatic
+    /// change does not count.
     pub started_at: u64,
-    /// The log index up to which the resource has applied automatic changes, including those of its
-    /// dependencies. Approvals up to this index went unused and no longer permit a replacement.
+    /// The resource has finished all automatic changes up to this log index, including those that
+    /// came from its dependencies.
+    ///
+    /// Approvals given up to this index have expired, because those changes needed no replacement.
     pub applied_through: u64,
-    /// Set while the resource recreates a stateful object that was reported missing. If the report
-    /// was wrong, the original object still exists, and cleaning up after a failed create could
-    /// delete it.
+    /// Set while the resource recreates a stateful object that was reported missing.
+    ///
+    /// The report may have been wrong. If the create then fails, the usual cleanup could delete the
+    /// original object.
     pub is_recreating: bool,
 }
 
@@ -125,8 +133,8 @@ pub struct RepairStreak {
 /// replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InstanceConsent {
-    /// Why and when the instance's attribute values last changed. A dependent that must change as a
-    /// result inherits this cause, and with it the consent.
+    /// Why and when the instance's attribute values last changed. If the new values force a
+    /// dependent to change, this cause determines whether that change counts as approved.
     pub outputs_changed: Option<Cause>,
     pub extras: Sparse<ConsentExtras>,
 }
@@ -136,8 +144,8 @@ pub struct InstanceConsent {
 pub struct ConsentExtras {
     /// Log index at which the destruction of the object was approved, or 0.
     pub approved_at: u64,
-    /// Set while there is consent to delete the object, for a deletion that no user requested
-    /// directly: a dependency is being replaced, or an automatic revision removed the resource.
+    /// Whether an indirect deletion of the object is approved. A deletion is indirect if a
+    /// dependency is being replaced, or if the cluster removed the resource automatically.
     pub deletion_admitted: bool,
     /// Set if the create reported an unhealthy object, and the object has never been healthy.
     pub failed_create: bool,
@@ -167,8 +175,8 @@ impl SharedDefault for ConsentExtras {
 pub enum Hold {
     /// The provider requires a replacement.
     Replacement {
-        /// The resource's desired fingerprint when the provider requested the replacement. If the
-        /// desired state changes, the hold is released.
+        /// Identifies the desired state for which the provider requested the replacement. If the
+        /// desired state changes, the request for approval is withdrawn.
         fingerprint: Digest,
         /// The provider's reason.
         reason: Text,

@@ -24,8 +24,8 @@ impl LeaseState {
     }
 }
 
-/// The name that an engine advertises to support all provider plugin types. These are the types
-/// without `::` in their names.
+/// A wildcard in an engine's list of supported types. Matches every type that comes from a provider
+/// plugin, which is any type without `::` in its name.
 pub const HOSTED: &str = "hosted";
 
 /// Returns whether a type comes from a provider plugin. The first release has no such types.

@@ -95,8 +95,9 @@ pub enum AssignRejection {
 /// The reason an item cannot be part of a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkRejection {
-    /// The action cannot be batched. Only the create of a resource without instances, or a plain
-    /// update (see `rules::chain`), may be assigned before its dependencies have settled.
+    /// The action cannot be part of a batch. A batched action is assigned before its dependencies
+    /// are ready. That is allowed for a resource's first create and for a simple in-place update
+    /// (see `rules::chain`), but not for this action.
     #[error("a chunk can only contain first creates, plain updates and deletes")]
     NotACreate,
     /// The resource type cannot be probed. If the engine dies, every action in its chunk has an
@@ -121,7 +122,8 @@ pub enum ReportOutcome {
     Counts,
     /// The report was ignored, because it is a duplicate or its assignment was superseded.
     Late,
-    /// The report was late, but its physical id was recorded.
+    /// The report arrived after its assignment had ended. Only the reported physical id was
+    /// recorded.
     IdKept,
     /// Neither the instance nor its tombstone exists.
     UnknownInstance,
@@ -198,8 +200,8 @@ pub enum Rejection {
     /// The engine has expired or registered again.
     #[error("engine {0} is not live")]
     EngineNotLive(EngineRef),
-    /// The registration is outdated: its `previous_incarnation` is not the engine's current
-    /// incarnation. Holds the current incarnation, which is 0 if the member has no engine.
+    /// The engine has registered again since this registration was sent, so `previous_incarnation`
+    /// does not match. Holds the current incarnation, which is 0 if the member has no engine.
     #[error("the engine has since registered as {0}")]
     EngineChanged(EngineRef),
     /// The host cannot be forgotten while it has a live engine.

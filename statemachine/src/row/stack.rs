@@ -40,11 +40,13 @@ pub struct StackRow {
     pub events_from: u64,
     /// Accepted changes that are not fully applied yet, oldest first.
     pub queue: Vec<PendingStep>,
-    /// The resources that have settled but have not yet notified all their dependents, each with
-    /// its progress. Later log entries resume from the end of the list.
+    /// Unfinished notifications that a resource has reached its desired state (settled). Each entry
+    /// records how far a resource has got through its dependents. Later log entries continue with
+    /// the last entry first.
     pub settling: Vec<SettleCursor>,
-    /// The resources that have become unsettled but have not yet notified all their dependents,
-    /// each with its progress. Later log entries resume from the end of the list.
+    /// Unfinished notifications that a resource is no longer up to date (settled). Each entry
+    /// records how far a resource has got through its dependents. Later log entries continue with
+    /// the last entry first.
     pub unsettling: Vec<UnsettleCursor>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
@@ -180,7 +182,8 @@ pub struct SettleCursor {
     pub through: ResourceId,
 }
 
-/// Progress of notifying a resource's dependents that the resource is no longer settled.
+/// When a resource stops being up to date (settled), its dependents are notified in id order,
+/// possibly over several log entries. This cursor records how far that work has got.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct UnsettleCursor {
     pub resource: ResourceId,

@@ -1,8 +1,8 @@
-//! Suspends drift repair when repairing is likely to be wrong: many objects of a provider vanish at
-//! once, or the drift returns after every repair.
+//! Suspends automatic drift repair in two cases where repairing is probably wrong. Either many
+//! objects of one provider are reported missing at once, or an object drifts again after every
+//! repair.
 //!
-//! All replicas must agree on the limits below, so changing a limit requires a new
-//! [`Feature`].
+//! All replicas must agree on the limits below, so changing a limit requires a new [`Feature`].
 
 use crate::command::{DriftObservation, DriftPolicy, ObserveItem};
 use crate::context::ApplyContext;
@@ -13,19 +13,21 @@ use crate::rules::consent::is_stateful;
 use crate::rules::drift::drift_policy;
 use crate::state::State;
 
-/// The lowest threshold for a mass disappearance. If this many objects of one provider vanish
-/// together, wrong credentials or a faulty service are a likely cause.
+/// The minimum number of missing objects of one provider that counts as a mass disappearance. Such
+/// a loss more likely indicates wrong credentials or a faulty service than real deletions.
 const MIN_MASS_VANISH: u64 = 5;
 /// Raises the mass disappearance threshold for large stacks, which lose objects routinely. The
 /// threshold is at least the stack's resource count divided by this number.
 const MASS_VANISH_DIVISOR: u64 = 1_000;
-/// The shortest period over which vanished objects are counted, in milliseconds. The period is
-/// extended if necessary, so that every object gets a drift check within it.
+/// Missing objects are counted over a time window to detect a mass disappearance. This is the
+/// minimum length of that window, in milliseconds. The window is longer if a drift check of all
+/// objects needs more time.
 const MIN_VANISH_WINDOW_MS: u64 = 60_000;
 /// Number of consecutive repairs after which recurring drift is reported instead of repaired.
 const MAX_REPAIRS: u32 = 3;
-/// Drift counts as recurring if the first check after a repair finds it again. This is the extra
-/// time, in milliseconds, allowed for that check to run and be committed.
+/// Tolerance for detecting recurring drift, in milliseconds. Drift is recurring if the first check
+/// after a repair finds it again. The result of that check may reach the log this much later than
+/// scheduled.
 const CHECK_SLACK_MS: u64 = 10_000;
 
 /// Returns the provider part of a type name, such as `OS` or `aws`. Each built-in type has its own
@@ -51,11 +53,11 @@ fn stack_and_provider(state: &State, id: InstanceId) -> (StackId, Text) {
 }
 
 impl ApplyContext<'_> {
-    /// Counts a newly vanished object towards the threshold at which recreating objects needs
-    /// approval.
+    /// Counts an object that a drift check has found missing. If too many objects go missing at
+    /// once, recreating them needs approval.
     ///
-    /// The caller counts all observations of a log entry before applying any. If the entry crosses
-    /// the threshold, none of its objects is then recreated without approval.
+    /// The caller counts all observations of a log entry before applying any. So if the entry
+    /// crosses the threshold, even its first objects need approval.
     pub(crate) fn count_vanished(&mut self, item: &ObserveItem) {
         let id = item.instance;
         if !self.state.has(Feature::ConsentRequired)
@@ -81,8 +83,9 @@ impl ApplyContext<'_> {
             }),
             Some(entry) => {
                 entry.count = entry.count.saturating_add(1);
-                // Once the threshold is reached, each further disappearance restarts the window.
-                // Recreating objects then needs approval for as long as objects keep vanishing.
+                // Past the threshold, each further missing object restarts the counting period. The
+                // count therefore stays high, and recreating objects keeps needing approval, until
+                // objects stop vanishing.
                 if u64::from(entry.count) >= threshold {
                     entry.since_ms = now_ms;
                 }
@@ -94,9 +97,11 @@ impl ApplyContext<'_> {
         MIN_MASS_VANISH.max(self.state.stack(stack).desired / MASS_VANISH_DIVISOR)
     }
 
-    /// Checks whether repairing `drift` needs approval, because many objects vanished at once or
-    /// the drift keeps returning. If so, returns the reason. Otherwise counts the repair towards
-    /// `MAX_REPAIRS` and returns `None`.
+    /// Returns the reason why repairing `drift` needs approval: either many objects vanished at
+    /// once, or the drift keeps returning.
+    ///
+    /// Returns `None` if the repair may proceed. The repair then counts towards `MAX_REPAIRS`, the
+    /// limit on consecutive repairs.
     pub(crate) fn check_brakes(&mut self, id: InstanceId, drift: ReportedDrift) -> Option<Hold> {
         let is_exempt = drift != ReportedDrift::Changed && is_disposable(self.state, id);
         if !self.state.has(Feature::ConsentRequired) || !self.state.wanted(id) || is_exempt {

@@ -29,8 +29,8 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     let owner_of = |required: InstanceId| state.instance(required).row.resource;
     let required = row.requires.iter().copied();
     let mut required = required.filter(|required| early_deletes.contains(required));
-    // `delete_begun` normally means that the object is no longer usable. Make an exception during
-    // the first delete attempt, which the engine may still decline without touching the object.
+    // Once a delete has begun, the object normally counts as unusable. The first delete attempt is
+    // an exception, because the engine may still decline it without touching the object.
     let is_first = row.in_flight().is_some_and(|flight| flight.first_delete);
     let is_broken = row.tainted || (row.delete_begun && !is_first);
     let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
@@ -111,8 +111,10 @@ fn is_up_to_date(state: &State, id: InstanceId) -> bool {
     state.resource(row.resource).unsettled == 0 && has_desired_fingerprint(state, id)
 }
 
-/// Returns the direct or indirect dependencies whose replacement may be the reason why `dependents`
-/// were flagged with `cascade_replace`. Omits replacements that can no longer be undone.
+/// Finds the replacements that may have set `cascade_replace` on `dependents`.
+///
+/// Returns their direct and indirect dependencies that are being replaced. Replacements that can no
+/// longer be undone are omitted.
 fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTreeSet<InstanceId> {
     let (mut pending, mut seen) = (Vec::from_iter(dependents.iter().copied()), dependents);
     let mut replaced = BTreeSet::new();
@@ -136,9 +138,11 @@ fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTr
 }
 
 impl ApplyContext<'_> {
-    /// If `id` is deleted before its replacement is created, sets `cascade_replace` on the
-    /// dependents in `cascade`, so that they are replaced too. Skips any instance that does not
-    /// depend on `id`, either directly or through other instances in `cascade`.
+    /// Flags the dependents in `cascade` with `cascade_replace`, so that they are replaced along
+    /// with `id`. Applies only if `id` is deleted before its replacement is created.
+    ///
+    /// An instance is flagged only if it depends on `id`, either directly or through other
+    /// instances in `cascade`.
     pub(crate) fn start_cascade(&mut self, id: InstanceId, cascade: &[InstanceId]) {
         if !cascade.is_empty() && self.state.instance(id).row.may_delete_before_create() {
             let cascade: BTreeSet<&InstanceId> = cascade.iter().collect();
@@ -148,9 +152,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Called when the replacement of `id` is undone. Clears `cascade_replace` on the instance and
-    /// its transitive dependents. Those dependents may also have been flagged by the replacement of
-    /// other dependencies, which are returned.
+    /// Called when the replacement of `id` is cancelled. Clears `cascade_replace` on the instance
+    /// and on its direct and indirect dependents.
+    ///
+    /// Other replacements may have relied on the same flags. Returns the instances of those
+    /// replacements, so that the caller can cancel them too.
     pub(crate) fn cancel_cascade(&mut self, id: InstanceId) -> BTreeSet<InstanceId> {
         self.set_cascade_replace(id, false);
         let spared = self.flag_dependents(id, false, |state, dependent| {
@@ -159,8 +165,10 @@ impl ApplyContext<'_> {
         replaced_dependencies(self.state, spared)
     }
 
-    /// Sets `cascade_replace` to `cascade` on the transitive dependents of `id` that match
-    /// `filter`, and returns them. The traversal stops at a dependent that does not match.
+    /// Walks the direct and indirect dependents of `id`, and sets their `cascade_replace` flag to
+    /// `cascade`. Returns the dependents visited.
+    ///
+    /// A dependent that fails `filter` is skipped, and the walk does not continue through it.
     fn flag_dependents(
         &mut self,
         id: InstanceId,
@@ -181,8 +189,11 @@ impl ApplyContext<'_> {
         found
     }
 
-    /// Recomputes an instance's role in delete-first replacements: whether it must be deleted ahead
-    /// of a replaced dependency, and whether its own dependents may have to be deleted ahead of it.
+    /// Updates the bookkeeping for replacements that delete the old object first. Such a
+    /// replacement may have to delete the object's dependents even earlier.
+    ///
+    /// Sets `cascade_delete` if this instance is such a dependent. Lists the instance in
+    /// `early_deletes` if the instance is itself deleted ahead of its replacement.
     pub(crate) fn update_cascade(&mut self, id: InstanceId) {
         let cascades = cascade_source(self.state, id).is_some()
             || (is_deleted_first(self.state, id)
@@ -199,8 +210,8 @@ impl ApplyContext<'_> {
                 }
             }
         }
-        // A retained or externally managed object is never deleted, so its dependents need not be
-        // deleted ahead of it.
+        // Listing an instance in `early_deletes` causes dependents to be deleted before it. That is
+        // pointless for a retained or externally managed object, which is never deleted.
         let deletes_before_create =
             deletes_before_create(self.state, id) && !is_never_deleted(self.state, id);
         let stack = self.stack_of(id);
@@ -214,8 +225,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether a dependency of the resource's current instance will be deleted before its
-    /// replacement is created.
+    /// Returns whether the resource might have to be deleted as part of a cascade. This is possible
+    /// if one of its dependencies is deleted ahead of that dependency's replacement.
     pub(crate) fn may_cascade_delete(&self, id: ResourceId) -> bool {
         let resource = self.state.resource(id);
         let early_deletes = &self.state.stack(resource.row.stack).early_deletes;
@@ -236,9 +247,12 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|owner| self.enqueue(owner));
     }
 
-    /// Re-evaluates the dependents of every instance that is deleted before its replacement. Called
-    /// when the stack's protection or consent changes, which affects whether those dependents may
-    /// be deleted too.
+    /// Re-evaluates the stack's cascading deletes after its protection settings or approvals have
+    /// changed.
+    ///
+    /// When an object is deleted ahead of its replacement, some of its dependents must be deleted
+    /// too. Protection and approvals decide whether that is allowed, so those dependents are
+    /// checked again.
     pub(crate) fn wake_cascades(&mut self, id: StackId) {
         let early_deletes = self.state.stack(id).early_deletes.clone();
         for instance in early_deletes {

@@ -21,8 +21,10 @@ pub(crate) fn stack_consent(state: &State, id: ResourceId) -> &StackConsent {
     &state.stack(state.resource(id).row.stack).row.consent
 }
 
-/// Returns the dependencies whose attribute values last changed after log index `since`, where that
-/// change had the given `origin`. Considers only dependencies whose values the resource references.
+/// Returns the dependencies of resource `id` whose attributes changed after log index `since`.
+///
+/// A dependency counts only if its latest change has the given `origin`, and if the resource
+/// references its values.
 fn changed_inputs(
     state: &State,
     id: ResourceId,
@@ -30,8 +32,8 @@ fn changed_inputs(
     since: u64,
 ) -> impl Iterator<Item = ResourceId> {
     let resource = state.resource(id);
-    // Collect the resources that the old or new definition references. A dependency that is only
-    // listed in `depends_on` supplies no values and never counts, even during a replacement.
+    // Collect the resources whose values the old or the new definition uses. This excludes
+    // dependencies that appear only in `depends_on`, even during a replacement.
     let inputs = LazyCell::new(move || {
         let replaced = resource.deposed().filter(|_| resource.current.is_none());
         let instances = resource.current.into_iter().chain(replaced);
@@ -49,7 +51,9 @@ fn changed_inputs(
 }
 
 /// Returns whether a user's submission changed the resource, or a value that it references, after
-/// log index `since`. Ignores submissions from before the stack last converged or applied a plan.
+/// log index `since`.
+///
+/// A submission stops counting once the stack has converged or a later plan has been applied.
 fn is_submitted(state: &State, id: ResourceId, since: u64) -> bool {
     let stack = stack_consent(state, id);
     let since = since
@@ -65,17 +69,19 @@ fn is_submitted(state: &State, id: ResourceId, since: u64) -> bool {
 pub(crate) fn has_automatic_change(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let started_at = resource.row.automatic.started_at;
-    // Reading a read-only resource again normally counts as an automatic change. But if a user's
-    // submission changed the resource or its inputs, the new result is attributed to that
-    // submission.
+    // Refreshing a read-only resource, such as a data source, normally counts as an automatic
+    // change. The exception is a refresh after a user changed the resource or its inputs, which
+    // counts as that user's change.
     let is_read_only = || resource.policy().is_some_and(|policy| policy.read_only);
     started_at > stack_consent(state, id).converged_at
         && !(is_read_only() && is_submitted(state, id, started_at - 1))
 }
 
-/// If resource `id` has a pending automatic change, such as a drift repair, returns the source of
-/// that change. The source is a referenced dependency whose values changed automatically, or else
-/// `id` itself.
+/// Returns the resource that caused a pending automatic change of `id`, such as a drift repair.
+/// Returns `None` if no such change is pending.
+///
+/// The result is a dependency if `id` references values that changed automatically. Otherwise the
+/// result is `id` itself.
 pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
     let applied_through = state.resource(id).row.automatic.applied_through;
     let since = applied_through.max(stack_consent(state, id).converged_at);
@@ -83,25 +89,29 @@ pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<Resourc
     dependency.or_else(|| has_automatic_change(state, id).then_some(id))
 }
 
-/// Returns whether the resource's pending change stems from a submission or is automatic. Returns
-/// `None` for neither, in which case a replacement needs an explicit approval.
+/// Returns whether the resource's pending change comes from a user's submission or is automatic,
+/// like a drift repair. Returns `None` if neither applies. A replacement then needs an explicit
+/// approval.
 ///
-/// If both apply, the result is `Automatic`. Either could be the reason for a replacement, so the
-/// submission's consent must not be assumed.
+/// If both apply, the result is `Automatic`. The automatic change could be the reason for a
+/// replacement, and the user has not agreed to that.
 pub(crate) fn pending_origin(state: &State, id: ResourceId) -> Option<Origin> {
     if automatic_trigger(state, id).is_some() {
         return Some(Origin::Automatic);
     }
-    // If both indexes are 0, the change in progress began under a release that did not record
-    // origins. Treat such a change as a user's submission.
+    // Earlier releases did not record where a change came from, and left `converged_at` and
+    // `planned_at` at 0. Treat a change that such a release started as a user's submission.
     let stack = stack_consent(state, id);
     let is_untracked = stack.converged_at == 0 && stack.planned_at == 0;
     (is_untracked || is_submitted(state, id, 0)).then_some(Origin::Submission)
 }
 
 impl ApplyContext<'_> {
-    /// Starts enforcing consent for a stack that is new or converged. A stack with unfinished work
-    /// from a release without consent tracking stays exempt until that work is done.
+    /// Starts requiring consent for destructive actions in a stack, provided that the stack is new
+    /// or converged.
+    ///
+    /// Earlier releases recorded no consent. A stack with unfinished work from such a release
+    /// therefore stays exempt until that work is done.
     pub(crate) fn require_consent(&mut self, id: StackId) {
         let stack = self.state.stack(id);
         let is_at_rest = stack.converged || stack.row.revision == Default::default();
@@ -109,25 +119,26 @@ impl ApplyContext<'_> {
             && stack.row.consent.converged_at == 0
             && is_at_rest
         {
-            // Causes up to `converged_at` count as expired. Use the previous index, so that the
-            // causes recorded by this log entry stay valid.
+            // Consent recorded at or before `converged_at` has expired. Use the previous log index,
+            // so that the consent given in this entry stays valid.
             self.edit_stack(id).consent.converged_at = self.index - 1;
         }
     }
 
-    /// Called when a stack converges. Ends the consent of all earlier submissions and unused
-    /// approvals, so that they cannot permit a later deletion or replacement.
+    /// Called when a stack converges. All requested changes are then done, so earlier submissions
+    /// and unused approvals expire. Otherwise they could permit an unrelated deletion or
+    /// replacement later.
     pub(crate) fn expire_consent(&mut self, id: StackId) {
         if self.state.has(Feature::ConsentRequired) {
             self.edit_stack(id).consent.converged_at = self.index;
         }
     }
 
-    /// Records why the resource is changing.
+    /// Records whether a user or an automatic process is changing the resource.
     ///
-    /// A user's change and an automatic change are stored in separate fields, so the former does
-    /// not erase the latter. Otherwise, an unrelated edit of a drifted resource would count as
-    /// consent to a destructive drift repair.
+    /// Both can apply at once, so they are stored in separate fields. If a user's edit overwrote
+    /// the record of a pending drift repair, the edit would count as approving that repair, even a
+    /// destructive repair.
     pub(crate) fn set_cause(&mut self, id: ResourceId, origin: Origin) {
         if !self.state.has(Feature::ConsentRequired) {
             return;
@@ -144,8 +155,9 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Records that the resource is changing because of drift or new external data. The change
-    /// counts as automatic, so no user's submission consents to it.
+    /// Records that the resource is changing because of drift or new external data. No user
+    /// requested this change, so submitting a template does not approve any deletion or replacement
+    /// that it causes.
     pub(crate) fn record_drift(&mut self, id: ResourceId) {
         if self.state.has(Feature::ConsentRequired) {
             self.set_cause(id, Origin::Automatic);
@@ -154,9 +166,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Called when an update finds drift that no drift check had reported. Reclassifies the
-    /// resource's change as automatic, so that the user's submission does not count as consent to a
-    /// replacement caused by the drift.
+    /// Called when an update discovers drift that no drift check had reported.
+    ///
+    /// The drift may force a replacement that the user did not request. The resource's change is
+    /// therefore reclassified as automatic, so that the user's submission does not approve that
+    /// replacement.
     pub(crate) fn attribute_to_drift(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         if pending_origin(self.state, owner) == Some(Origin::Submission) {
@@ -164,9 +178,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Called when the edited `definition` requires a replacement by itself, regardless of drift.
-    /// If a user submitted the edit, marks any pending drift as handled, so that the submission's
-    /// consent covers the replacement.
+    /// Attributes a replacement to the user's edit instead of to drift.
+    ///
+    /// Called when the provider reports that the edited `definition` alone requires the
+    /// replacement. Pending drift would make the replacement wait for approval, so the drift is
+    /// marked as handled. Applies only if a user submitted the edit.
     pub(crate) fn attribute_to_submission(&mut self, id: InstanceId, definition: Digest) {
         let owner = self.state.instance(id).row.resource;
         let resource = self.state.resource(owner);
@@ -183,8 +199,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Called when a revision changes or removes a resource. Derives the change's origin from the
-    /// revision's consent `scope`, and records that origin on the resource.
+    /// Records whether a submission, a plan or the cluster itself is changing or removing a
+    /// resource. Called for each resource that a revision affects. `scope` is the kind of consent
+    /// that came with the revision.
     pub(crate) fn record_revision_cause(&mut self, id: ResourceId, scope: ConsentScope) {
         let resource = self.state.resource_mut(id);
         resource.row.cause = None;
@@ -197,8 +214,9 @@ impl ApplyContext<'_> {
         self.set_cause(id, origin);
     }
 
-    /// Called when an instance's attribute values change. Records whether a submission or an
-    /// automatic change caused this, so that affected dependents get the same consent.
+    /// Records whether a user's submission or an automatic change altered the instance's attribute
+    /// values. If the new values force a dependent to be replaced, this record decides whether that
+    /// needs approval.
     pub(crate) fn record_output_change(&mut self, id: InstanceId) {
         if self.state.has(Feature::ConsentRequired) {
             let origin = pending_origin(self.state, self.state.instance(id).row.resource);
@@ -207,9 +225,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Marks the automatic changes, such as drift repairs, up to log index `through` as handled for
-    /// this resource. While such a change is pending, a user's submission does not count as consent
-    /// to replace the resource.
+    /// Marks the resource's automatic changes, such as drift repairs, as finished up to log index
+    /// `through`.
+    ///
+    /// This affects consent. A user's submission can approve a replacement only if no automatic
+    /// change is pending.
     pub(crate) fn finish_automatic_changes(&mut self, id: ResourceId, through: u64) {
         let started_at = self.state.resource(id).row.automatic.started_at;
         if !self.loading && (started_at != 0 || automatic_trigger(self.state, id).is_some()) {
@@ -217,9 +237,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Records the success of a create or update that was assigned at log index `assigned_at`. Any
-    /// earlier approval to replace the instance turned out to be unnecessary, and is no longer
-    /// valid for a replacement.
+    /// Records the success of a create or update that was assigned at log index `assigned_at`.
+    ///
+    /// The action succeeded without a replacement. Any earlier approval to replace the instance
+    /// therefore expires, and cannot be used for a later replacement.
     pub(crate) fn finish_action(&mut self, id: InstanceId, assigned_at: u64) {
         let row = &self.state.instance(id).row;
         match row.consent.approved_at {

@@ -23,18 +23,19 @@ use crate::rules::order::apply_order_wait;
 use crate::rules::settle::dependency_instances;
 use crate::state::State;
 
-/// The condition under which a follower runs. A follower is an update that is assigned in the same
-/// chunk as its dependency's update, which may change the values that the follower references.
+/// Determines when a *follower* runs. A follower is an update that is batched behind the update of
+/// one of its dependencies. That earlier update may change the follower's inputs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Follower {
-    /// The definition has changed, so an update is needed. The engine declines the update if
-    /// earlier updates in the chain change the values that it references.
+    /// The resource's definition has changed, and the update assumes that the referenced values
+    /// stay the same. If an earlier update in the batch changes them, the engine declines this
+    /// update.
     FixedInputs,
-    /// The definition has changed and the type has no external object. The update runs whether or
-    /// not earlier updates change the values that it references.
+    /// The update runs with whatever values the earlier updates in the batch produce. Used if the
+    /// definition has changed and the type has no external object.
     AnyInputs,
-    /// The definition is unchanged, so the update is needed only if an earlier update in the chain
-    /// changes a referenced value.
+    /// The resource's definition is unchanged. The update is needed only if an earlier update in
+    /// the same batch changes a value that the resource references.
     Conditional,
 }
 
@@ -97,9 +98,11 @@ pub(crate) fn pending_references(
         .filter(|it| (names.get(&it.resource)).is_some_and(|id| !state.resource(*id).settled))
 }
 
-/// Checks whether the update of `id` may be appended to the updates in `chain`, to run in the same
-/// chunk. The caller must also use `apply_readiness` to check that all dependencies outside `chain`
-/// are settled.
+/// Checks whether one engine may run the update of `id` in the same batch as the updates in
+/// `chain`, after them.
+///
+/// Dependencies outside `chain` must already be up to date. The caller checks that with
+/// `apply_readiness`.
 pub(crate) fn check_follower(
     state: &State,
     id: ResourceId,
@@ -116,16 +119,19 @@ pub(crate) fn check_follower(
     match (is_edited, takes_new_values) {
         (true, false) => Ok(Follower::FixedInputs),
         (true, true) => Ok(Follower::AnyInputs),
-        // Exclude stacks with an applied plan. The plan may have skipped this instance, and changed
-        // inputs must then not cause an update.
+        // A plan can skip an instance, which then must not be updated when its inputs change. So
+        // batch this kind of update only if the stack has no applied plan.
         (false, true) if stack_consent(state, id).plan.is_none() => Ok(Follower::Conditional),
         (false, _) => Err(ChunkRejection::NotACreate),
     }
 }
 
-/// Returns whether the instance has a queued update in a chain that must no longer start. This is
-/// the case if, since the assignment, the stack got a new plan or drift, or the instance or a
-/// still-running dependency has changed.
+/// Returns whether an update that is queued behind others in a batch has become outdated and must
+/// not start.
+///
+/// The update is outdated if the stack has received a new plan or has drifted since the assignment.
+/// The same applies if the instance has changed, or if a dependency has changed while its own
+/// action is running.
 pub(crate) fn is_outdated_follower(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let Some(flight) = row.in_flight().filter(|it| it.is_update_follower()) else {
@@ -144,8 +150,10 @@ pub(crate) fn is_outdated_follower(state: &State, id: InstanceId) -> bool {
         || row.requires.iter().any(is_outdated)
 }
 
-/// Returns whether `result` should be discarded and the assignment undone. Applies only to a
-/// follower: an update that was assigned before its dependencies had settled.
+/// Returns whether to discard `result` and cancel the assignment, so that the update can be
+/// assigned again later.
+///
+/// Applies only to a follower: an update that was batched behind the updates of its dependencies.
 pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionResult) -> bool {
     let row = &state.instance(id).row;
     if !(row.assignment.as_ref()).is_some_and(|it| it.is_update_follower()) {
@@ -153,9 +161,9 @@ pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionR
     }
     match result {
         ActionResult::Declined { .. } | ActionResult::NeedsReplace { .. } => true,
-        // Discard a result that was computed from new inputs if a dependency has not settled yet.
-        // The result inherits its consent from the changes to those inputs, so these must be
-        // recorded first.
+        // The update may have used new values from a dependency that has not settled yet. Discard
+        // the result in that case. The update inherits its consent from the dependency's change, so
+        // that change must be recorded first.
         ActionResult::Done(_) => {
             state.resource(row.resource).unsettled > 0
                 && (row.effect.as_ref()).is_some_and(|it| it.target_fingerprint.is_none())
@@ -165,8 +173,11 @@ pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionR
 }
 
 impl ApplyContext<'_> {
-    /// Removes the assignment of a chained update that had no effect. If still needed, the update
-    /// is assigned again once its dependencies settle. This is routine, so no event is emitted.
+    /// Cancels the assignment of an update that was batched behind its dependencies and had no
+    /// effect.
+    ///
+    /// If still needed, the update is assigned again once those dependencies are up to date. This
+    /// is routine, so no event is emitted.
     pub(crate) fn withdraw_follower(&mut self, id: InstanceId) {
         self.edit(id, |row| {
             row.assignment = None;

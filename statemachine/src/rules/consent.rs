@@ -3,11 +3,12 @@
 //! Consent has two sources. An operator or a plan can *approve* a specific instance. Or the origin
 //! of the change implies consent, as when a user submits a template (see [`cause`](super::cause)).
 //!
-//! A replacement is checked before the old instance is deposed, so a deposed instance may always be
-//! deleted. Other deletions can get their consent from elsewhere, such as a replaced dependency.
-//! That consent is copied to the instance's row when its resource is evaluated (an *admission*).
-//! [`may_delete`] therefore never reads other resources, so the lists of ready work stay valid
-//! without extra notifications.
+//! A replacement is checked when it starts, so the old (deposed) instance may always be deleted.
+//!
+//! Other deletions may get their consent from another resource, such as a dependency that is being
+//! replaced. That consent is copied to the instance's row when its resource is evaluated. The copy
+//! is called an *admission*. As a result, [`may_delete`] never reads other resources, and a change
+//! elsewhere cannot invalidate the lists of ready work.
 
 use crate::command::{Approval, Consent, DeletionPolicy};
 use crate::context::ApplyContext;
@@ -31,8 +32,9 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
     if let Some(stateful) = resource.policy().and_then(|policy| policy.stateful) {
         return stateful;
     }
-    // An instance created by an earlier release never has the `stateless` trait. Its resource gains
-    // the trait with the next submission, so also check the resource if the type is the same.
+    // Earlier releases did not store the `stateless` trait, so their instances all look stateful.
+    // The next submission updates the resource's traits, but not the instance's. Trust the
+    // resource's traits if the type is unchanged.
     let type_name = |digest| &state.catalogue.definition(digest).type_name;
     let is_same_type = |desired| type_name(desired) == type_name(row.definition);
     let is_declared_stateless =
@@ -40,9 +42,11 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
     row.traits.is_stateful() && !is_declared_stateless
 }
 
-/// Returns whether a change's origin alone permits deleting or replacing the objects of resource
-/// `id`. A submission does, and an automatic change does with `allow_destructive_repair`. A plan
-/// must approve each instance explicitly.
+/// Returns whether a change from `origin` may delete or replace the objects of resource `id`
+/// without a separate approval.
+///
+/// A template that a user submits may always do so. An automatic change may do so only with
+/// `allow_destructive_repair`. A plan never may, because it approves each instance explicitly.
 fn origin_permits(state: &State, id: ResourceId, origin: Option<Origin>) -> bool {
     let resource = state.resource(id);
     let stack = &state.stack(resource.row.stack).row;
@@ -63,21 +67,22 @@ fn is_exempt(state: &State, id: InstanceId) -> bool {
     ((row.tainted || row.consent.failed_create) && !is_recreating) || !is_stateful(state, id)
 }
 
-/// Returns whether an operator has approved or requested the destruction of the instance. Approvals
-/// from before the last applied plan do not count, because that plan lists everything that may
-/// still be destroyed.
+/// Returns whether an operator has approved or requested the destruction of the instance.
+///
+/// Applying a plan cancels all earlier approvals, because the plan itself lists everything that may
+/// be destroyed.
 fn is_approved(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let (stack, approved_at) = (stack_consent(state, row.resource), row.consent.approved_at);
-    // A successful update normally uses up an approval, but not for a removed resource. A plan may
-    // approve deleting a group member that is first updated in place, and removed only once the
-    // group's new size is known.
+    // An approval normally expires once the resource has been updated successfully. Removed
+    // resources are exempt. For example, a plan may approve deleting a group member. That member
+    // may first be updated in place, and be removed only when the group's new size is known.
     let resource = state.resource(row.resource);
     let is_removed = resource.definition().is_none();
     let is_used_up = approved_at <= resource.row.automatic.applied_through;
-    // An approval does not cover a change caused by drift that was found after the approval. The
-    // state does not record which drift caused this change, so compare with the latest drift
-    // anywhere in the stack.
+    // An approval must not cover drift that was found later. The state does not record which drift
+    // caused this change, so conservatively compare the approval with the latest drift anywhere in
+    // the stack.
     let is_overtaken =
         || approved_at < stack.drifted_at && automatic_trigger(state, row.resource).is_some();
     let is_live = approved_at > stack.converged_at && approved_at >= stack.planned_at;
@@ -98,17 +103,19 @@ pub(crate) fn may_delete(state: &State, id: InstanceId) -> bool {
     state.instance(id).row.consent.deletion_admitted || !needs_admission(state, id)
 }
 
-/// Returns whether deleting an obsolete instance requires the `deletion_admitted` flag. The flag is
-/// unnecessary if the instance and its resource already show that deletion is allowed, for example
-/// because a user removed the resource or the object is stateless.
+/// Returns whether deleting an obsolete instance needs separately recorded consent, the
+/// `deletion_admitted` flag.
+///
+/// Many deletions are evidently allowed and need no flag. Examples are a resource that a user
+/// removed, and a stateless object.
 fn needs_admission(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
     let stack = stack_consent(state, row.resource);
     let is_live = |cause: Cause| cause.index() > stack.converged_at;
     let is_removed = resource.definition().is_none() && resource.row.cause.is_some_and(is_live);
-    // The deletion may stem from a change that began under a release without consent tracking. No
-    // cause was recorded for such a deletion, so let it proceed.
+    // Earlier releases did not record consent. If such a release began the change that causes this
+    // deletion, allow the deletion without it.
     let is_untracked = stack.converged_at == 0
         && resource.row.automatic.started_at == 0
         && (stack.planned_at == 0 || resource.definition().is_none());
@@ -121,15 +128,17 @@ fn needs_admission(state: &State, id: InstanceId) -> bool {
         && !is_exempt(state, id)
 }
 
-/// Returns the origin of the change that causes a current instance to be deleted. If the instance
-/// is deleted because a dependency is replaced, this is the origin of the dependency's change.
+/// Returns whether a submission, a plan or an automatic change is causing the deletion of a current
+/// instance.
+///
+/// An instance that is deleted because a dependency is being replaced inherits the origin of that
+/// dependency's change.
 fn deletion_origin(state: &State, id: InstanceId) -> Option<Origin> {
     let row = &state.instance(id).row;
     match state.resource(row.resource).definition() {
         Some(_) if !row.tainted => pending_origin(state, cascade_source(state, id)?),
-        // The resource was removed, or its create failed. The origin matters only if the removal or
-        // create was automatic, because a removal by a user, or a failed create outside a drift
-        // repair, needs no further consent.
+        // The resource was removed, or its create failed. If a user caused either, the deletion
+        // needs no further consent and the origin is irrelevant. Only the automatic case remains.
         _ => Some(Origin::Automatic),
     }
 }
@@ -140,8 +149,9 @@ impl ApplyContext<'_> {
         self.state.has(Feature::ConsentRequired) && !is_exempt(self.state, id)
     }
 
-    /// Recomputes `deletion_admitted`: whether there is consent to delete an instance that was
-    /// removed automatically or whose dependency is being replaced.
+    /// Recomputes `deletion_admitted`, which records consent to a deletion that no user requested
+    /// directly. This applies if the cluster removed the resource automatically, or if a dependency
+    /// is being replaced.
     ///
     /// The flag is cleared once the instance is no longer due for deletion, so that it cannot
     /// permit a later, unrelated deletion.
@@ -167,9 +177,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Used when an instance is deleted because a dependency is being replaced. Copies the origin
-    /// of that replacement (a submission or an automatic change) to the instance's resource, so
-    /// that its own dependents get the same consent.
+    /// Passes consent along a cascading delete.
+    ///
+    /// Instance `id` is being deleted because a dependency is replaced. This method copies that
+    /// replacement's origin (a submission or an automatic change) to the instance's resource. The
+    /// instance's own dependents then inherit the origin in turn.
     fn inherit_cascade_origin(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         let Some(origin) = deletion_origin(self.state, id) else {
@@ -253,8 +265,9 @@ impl ApplyContext<'_> {
     }
 
     fn apply_approval(&mut self, stack: StackId, approval: &Approval) {
-        // Mark the stack's row as modified. If the stack is converged, this makes the approvals
-        // expire at the end of this log entry instead of remaining available to a later change.
+        // Unused approvals must not carry over to a later change. Touch the stack's row, so that
+        // the stack is checked at the end of this log entry. If the stack is converged, that check
+        // expires the approvals.
         self.edit_stack(stack);
         for id in &approval.destroy {
             if self.belongs_to(*id, stack) {

@@ -15,8 +15,10 @@ use crate::rules::probe::{can_repeat_create, probe_readiness};
 use crate::rules::signal::{is_signalled, signal_readiness};
 use crate::state::State;
 
-/// Returns whether a create or update of the resource may start. `covered` must return `true` for
-/// dependencies that are created earlier in the same chunk, which need not be settled yet.
+/// Returns whether a create or update of the resource may start.
+///
+/// The action normally waits until all dependencies are up to date. `covered` identifies the
+/// dependencies that need no wait, because the same engine handles them earlier in the same batch.
 pub(crate) fn apply_readiness(
     state: &State,
     id: ResourceId,

@@ -1,6 +1,8 @@
-//! Decides which instance of a resource is current. This involves dropping instances that have no
-//! object, restoring replaced instances and starting replacements, none of which needs a provider
-//! call or a separate log entry.
+//! Decides which instance of a resource is current. A resource can have several instances, for
+//! example during a replacement.
+//!
+//! These rules drop instances that have no object, restore replaced instances and start
+//! replacements. They need no provider call and no separate log entry.
 
 use crate::command::{ErrorClass, TypeTraits};
 use crate::context::ApplyContext;
@@ -36,8 +38,11 @@ impl ApplyContext<'_> {
         self.state.instance(current).row.drift.is_some() && self.repair_reported_drift(current)
     }
 
-    /// Finds an instance of the resource that has no object and is either obsolete or unusable for
-    /// the next create. Removes that instance from the state, and returns whether one was found.
+    /// Removes one useless instance of the resource from the state, and returns `true` if it found
+    /// one.
+    ///
+    /// An instance is useless if it has no object, and is either obsolete or unsuitable for the
+    /// next create.
     fn forget_absent(&mut self, id: ResourceId) -> bool {
         let leftover = self.state.instances_of(id).find(|instance| {
             self.state.instance(*instance).row.is_absent()
@@ -49,17 +54,20 @@ impl ApplyContext<'_> {
         leftover.is_some()
     }
 
-    /// Undoes a replacement by making the old (deposed) instance current again. Applies if the old
-    /// instance matches the desired state, or if the new object was never created. Returns `true`
-    /// if an instance was restored.
+    /// Cancels a replacement by putting the old (deposed) instance back into use. Returns `true` if
+    /// an instance was restored.
+    ///
+    /// This is possible if the old instance matches the desired state, or if the new object was
+    /// never created.
     fn restore_deposed(&mut self, id: ResourceId) -> bool {
         let Some(deposed) = instance_to_restore(self.state, id) else {
             return false;
         };
-        // Restoring the old object destroys the current object, so it needs consent. Without
-        // consent, keep the current object and let the provider try an update. Also keep it while
-        // the state is being loaded: consent may have arrived since the last evaluation, but
-        // loading must not change any rows.
+        // Restoring the old object destroys the current object, which needs consent. Without
+        // consent, keep the current object and let the provider try an update.
+        //
+        // Also keep the current object while the state is being loaded, even if consent exists by
+        // now. Loading must not change any rows.
         let is_kept = |current| {
             !self.state.instance(current).row.is_absent()
                 && (self.loading || !may_replace(self.state, current))
@@ -70,10 +78,12 @@ impl ApplyContext<'_> {
         let mut pending = BTreeSet::from([deposed]);
         while let Some(deposed) = pending.pop_first() {
             self.restore_instance(deposed);
-            // A dependent's `cascade_replace` flag does not record which dependency's replacement
-            // set it. Keeping the flag might delete the dependent unnecessarily. Just clearing it
-            // could let another replacement delete a dependency that is still in use. So clear the
-            // flag, undo those other replacements too, and let their providers plan again.
+            // Dependents may have been flagged with `cascade_replace` for the replacement just
+            // cancelled. Clear the flags, or those dependents would be deleted needlessly.
+            //
+            // However, another replacement may rely on the same flag, and would then delete an
+            // object that is still in use. The flag does not record who set it, so cancel those
+            // replacements too. Their providers will plan them again.
             pending.extend(self.cancel_cascade(deposed));
         }
         true
@@ -99,8 +109,9 @@ impl ApplyContext<'_> {
         self.emit_instance(deposed, EventKind::Restored, Message::InstanceReused);
     }
 
-    /// Makes the resource's replaced (deposed) instances follow the normal deletion order again.
-    /// Used when no new object is waiting for them to be deleted first.
+    /// Clears the delete-first flag of the resource's old (deposed) instances, so that they are
+    /// deleted in the normal order. Used when no replacement is waiting for their deletion any
+    /// more.
     fn clear_delete_first(&mut self, id: ResourceId) {
         let deposed: Vec<InstanceId> = self.state.resource(id).deposed().collect();
         for instance in deposed {
@@ -126,14 +137,14 @@ impl ApplyContext<'_> {
         }
         let is_due =
             |current: &_| is_type_change_due(self.state, id) && may_replace(self.state, *current);
-        // Start no replacement while the state is being loaded. The instance may have to be
-        // replaced together with a dependency, and that has not been computed yet.
+        // Do not start a replacement while the state is being loaded. At that point, it is not yet
+        // known whether the instance must be replaced together with one of its dependencies.
         let Some(current) = resource.current.filter(|it| !self.loading && is_due(it)) else {
             return false;
         };
         let row = &self.state.instance(current).row;
-        // The providers of the old and new type cannot compare their objects' names. So assume that
-        // the objects may share a name, unless one of the types has no external object.
+        // No provider can tell whether objects of two different types would have the same name.
+        // Assume that they might, unless one of the types has no external object.
         let is_external = |traits: TypeTraits| !traits.derived_id;
         let may_share_name = is_external(row.traits) && is_external(resource.traits());
         self.replace(id, Message::TypeChanged, may_share_name);
@@ -141,12 +152,11 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Deletes old objects of the desired type before the next create, unless the policy is
-    /// `create_first`.
+    /// Prevents a name conflict when a resource's type changes from A to B and back to A.
     ///
-    /// Such an object exists if the type changes from A to B and back to A before the first
-    /// replacement has finished. The old object of type A may have the name that the new object
-    /// needs.
+    /// If the first replacement had not finished, the old object of type A still exists and may
+    /// have the name that the new object needs. This method schedules the old object to be deleted
+    /// first, unless the policy is `create_first`.
     fn delete_same_type_first(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let policy = resource.policy().map(|policy| policy.replacement);
@@ -177,9 +187,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Marks the current instance as deposed, so that a replacement is created. Set
-    /// `may_share_name` if both objects may have the same name, in which case deleting the old
-    /// object could delete the new one.
+    /// Starts replacing the resource's current instance. The instance is marked as deposed
+    /// (awaiting deletion), which causes a new instance to be created.
+    ///
+    /// Set `may_share_name` if both objects may have the same name. Deleting the old object last
+    /// could then destroy the new object.
     pub(crate) fn replace(&mut self, id: ResourceId, reason: Message, may_share_name: bool) {
         let resource = self.state.resource(id);
         let current = resource
@@ -233,10 +245,11 @@ pub(crate) fn is_type_change_restricted(state: &State, id: ResourceId) -> bool {
         && is_type_change_due(state, id)
 }
 
-/// Returns whether an instance that has no object must not be reused for the next create.
+/// Returns whether the next create needs a new instance, although this instance has no object.
 ///
-/// A lost call may still report an id, which must stay associated with the original type and host.
-/// If the next create uses a different type or host, it therefore needs a new instance.
+/// An interrupted call may still report an object for this instance. That report must be
+/// interpreted with the original type and host. The instance therefore cannot be reused if either
+/// could change.
 fn is_unusable(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let definition = state.resource(row.resource).definition();
@@ -246,7 +259,8 @@ fn is_unusable(state: &State, id: InstanceId) -> bool {
     row.had_lost_call && (other_type || (row.effect.is_none() && row.traits.host_bound))
 }
 
-/// Returns the deposed instance that should become current again, if any.
+/// Returns the old (deposed) instance to put back into use, if the resource's replacement should be
+/// cancelled.
 fn instance_to_restore(state: &State, id: ResourceId) -> Option<InstanceId> {
     let resource = state.resource(id);
     if !resource.has_deposed() || resource.definition().is_none() || resource.unsettled > 0 {

@@ -18,8 +18,10 @@ use crate::rules::signal::delete_signal_readiness;
 use crate::state::State;
 use crate::state::displacement::name_claimant;
 
-/// Returns whether a delete of the instance may start. `covered` must return `true` for dependents
-/// that are deleted earlier in the same chunk.
+/// Returns whether the instance's deletion may start.
+///
+/// The deletion normally waits for the instance's dependents. `covered` identifies the dependents
+/// that need no wait, because the same engine deletes them earlier in the same batch.
 pub(crate) fn delete_readiness(
     state: &State,
     id: InstanceId,
@@ -111,9 +113,9 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
     instance.cascade_delete
         || match state.resource(instance.row.resource).definition() {
-            // The resource is declared. If its first delete was assigned but has not started, the
-            // engine will decline the call and the object survives. So do not let such a delete
-            // detach the dependents.
+            // The resource is declared, so a first delete attempt that has not started will be
+            // declined, and the object will survive. Exclude that case, because returning `true`
+            // would detach the object's dependents.
             Some(_) => {
                 instance.row.may_delete_before_create() && !instance.row.is_delete_revocable()
             }
@@ -121,12 +123,12 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
         }
 }
 
-/// Returns whether a delete-first replacement must wait for the dependent `requirer` before
-/// deleting the old object.
+/// An old object is about to be deleted ahead of its replacement. Returns whether that deletion
+/// must wait for the dependent instance `requirer`.
 ///
-/// The replacement waits if the dependent has a running action, is `Unknown`, or is about to be
-/// deleted. If the dependent is part of the cascading delete, the wait continues even when its
-/// deletion has failed or needs approval.
+/// The deletion waits if the dependent has a running action, is `Unknown`, or is about to be
+/// deleted. If the dependent is being deleted because of this replacement, the wait continues even
+/// if that deletion has failed or needs approval.
 fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
     let instance = state.instance(requirer);
     instance.cascade_delete
@@ -135,9 +137,11 @@ fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
         || (!state.wanted(requirer) && instance.slot.is_awaited())
 }
 
-/// Returns an instance that is ready for deletion but whose object must be left in place. Tainted
-/// instances and orphans are deleted even under `deletion_policy: retain`, because they were never
-/// in use as the resource's object.
+/// Returns an obsolete instance that can now be removed from the state with its object left in
+/// place.
+///
+/// `deletion_policy: retain` does not protect partially created (tainted) or stray objects. Those
+/// were never in use, so they are deleted.
 fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
     let row = &state.resource(id).row;
     if state.stack(row.stack).abandons(&row.name) {
@@ -165,11 +169,11 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
 }
 
 impl ApplyContext<'_> {
-    /// Removes one instance whose object is to be left in place, as with `deletion_policy: retain`,
-    /// from the state. Returns `false` if no such instance is ready.
+    /// Removes the next retained instance from the state, and leaves its object in place, as
+    /// `deletion_policy: retain` requires. Returns `false` if no such instance is ready.
     ///
-    /// Call this only after all other rules have run. They determine which deletions must come
-    /// first, and the removal cannot be undone.
+    /// The removal cannot be undone. Call this method only after all other rules have run, because
+    /// those rules determine which deletions must happen first.
     pub(crate) fn retain_next(&mut self) -> bool {
         while let Some(id) = self.retaining.pop_first() {
             if !self.state.resources.contains_key(&id) {
@@ -193,8 +197,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// If the resource has an instance to remove from the state without deleting its object, queues
-    /// the resource for `retain_next`.
+    /// Queues the resource for `retain_next` if it has an obsolete instance whose object must be
+    /// left in place.
     pub(crate) fn queue_retention(&mut self, id: ResourceId) {
         if instance_to_retain(self.state, id).is_some() {
             self.retaining.insert(id);

@@ -58,8 +58,8 @@ impl ApplyContext<'_> {
             "what is not desired requires nothing"
         );
         self.clear_retry_state(RetrySubject::Resource(id));
-        // The resource may still be recorded as notifying its dependents. It has none left, so this
-        // call only clears that record.
+        // The resource may still have a progress record for notifying its dependents. No dependents
+        // remain, so this call only removes that record.
         self.flush_unsettle_notifications(id);
         let resource = self
             .state

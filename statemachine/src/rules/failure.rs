@@ -57,8 +57,9 @@ impl ApplyContext<'_> {
             .map_or(0, |retry_state| retry_state.attempts)
             .saturating_add(1);
         let settings = &self.state.cluster.settings;
-        // Never mark work as failed in a deleted stack that was recreated only to clean up stray
-        // objects. Such a stack has no name, so an operator could not request a retry.
+        // A deleted stack may be recreated without a name, just to clean up stray objects. Never
+        // mark work in such a stack as failed, because an operator could not name the stack to
+        // request a retry.
         let max_attempts = attempt_limit(settings, failure.class);
         let failed = (attempts >= max_attempts || failed_before) && self.stack_owns_name(subject);
         let mut wait_ms = back_off_ms(settings, attempts).max(failure.retry_after_ms.unwrap_or(0));
@@ -146,8 +147,8 @@ impl ApplyContext<'_> {
         self.set_retry_state(RetrySubject::Resource(id), row);
     }
 
-    /// Returns whether the event for a failure of `subject` should describe a failed create, update
-    /// or delete.
+    /// Returns the action to name in the event for a failure of `subject`: create, update or
+    /// delete.
     fn attempted_action(&self, subject: RetrySubject) -> StackAction {
         let current = match subject {
             RetrySubject::Instance(id) if !self.state.wanted(id) => return StackAction::Delete,

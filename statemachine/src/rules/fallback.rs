@@ -21,13 +21,14 @@ impl ApplyContext<'_> {
         let (owner, definition, traits) = (row.resource, row.definition, row.traits);
         let resource = self.state.resource(owner);
         let desired = resource.definition();
-        // An instance that is deleted only because a dependency is replaced is usually recreated
-        // from the same definition. Falling back to the old definition helps only if the definition
-        // has changed too.
+        // The instance may have been deleted only because a dependency is being replaced. If its
+        // definition is unchanged, falling back to the old definition would just repeat the failed
+        // create. So record a fallback only if the definition has changed.
         let is_changed_by_cascade =
             instance.cascade_delete && !resource.settled && desired != Some(definition);
-        // Never fall back in a stack whose plans list explicit actions, because recreating the old
-        // object would be an action that no plan has shown.
+        // Some stacks, such as Terraform configurations, perform only the actions that their plan
+        // lists. Never fall back to the old definition in such a stack, because the plan does not
+        // include recreating the old object.
         let follows_plans = self
             .state
             .stack(resource.row.stack)
@@ -49,9 +50,9 @@ impl ApplyContext<'_> {
             };
             self.set_predecessor(owner, Some(predecessor));
             if is_changed_by_cascade {
-                // Earlier failures happened before the dependency was replaced. Reset them, so that
-                // the desired definition is tried with the new dependency before the resource falls
-                // back to its old definition.
+                // The instance was deleted because a dependency is being replaced, so earlier
+                // failures involved the old dependency. Reset them. Otherwise the resource could
+                // fall back to its old definition without trying the new dependency.
                 self.clear_retry_state(RetrySubject::Resource(owner));
             }
         }
@@ -101,15 +102,18 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// If a failed replacement made the resource fall back to its previous definition, makes the
-    /// resource try the desired definition again. `desired` says whether the resource is still
-    /// declared.
+    /// Makes a resource try its desired definition again, after a failed replacement made it fall
+    /// back to its previous definition.
+    ///
+    /// `desired` is `false` if the resource is no longer declared. The previous definition is then
+    /// discarded.
     pub(crate) fn end_fallback(&mut self, id: ResourceId, desired: bool) {
         let Some(previous) = self.state.resource(id).row.predecessor.as_deref() else {
             return;
         };
-        // The next attempt may fail too, so keep the previous definition to fall back to. It is
-        // dropped once the resource settles with another definition.
+        // Keep the previous definition, so that the resource can fall back again if the next
+        // attempt fails. The definition is dropped once another definition has been applied
+        // successfully.
         let predecessor = desired.then(|| Predecessor {
             failure: None,
             fallback_after: None,
@@ -119,9 +123,9 @@ impl ApplyContext<'_> {
         self.set_predecessor(id, predecessor);
     }
 
-    /// When an operator retries a failed resource, discards the provider's earlier decision that a
-    /// replacement is needed. The provider then decides again whether to replace the object, and
-    /// whether to delete the old object first.
+    /// Restarts a failed replacement from scratch when an operator retries the resource. The
+    /// provider then decides again whether a replacement is needed, and whether to delete the old
+    /// object first.
     pub(crate) fn replan_replacement(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         if self.state.has(Feature::ReplanReplacementOnRetry)
@@ -135,8 +139,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Sets or clears the record of the instance that a delete-first replacement has deleted. Keeps
-    /// `Stack::fallbacks` and the reference count of the old definition in sync.
+    /// Sets or clears the resource's predecessor: the record of an old instance that was deleted
+    /// ahead of its replacement.
+    ///
+    /// Also updates `Stack::fallbacks` and the reference count of the old definition.
     pub(crate) fn set_predecessor(&mut self, id: ResourceId, predecessor: Option<Predecessor>) {
         let after = predecessor.map(Box::new);
         let resource = self.state.resource_mut(id);
@@ -164,8 +170,8 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Schedules a probe of the current instance after its predecessor was deleted. If both objects
-    /// had the same name, the deletion may have removed the new object.
+    /// Schedules a check that a replacement object still exists after the old object was deleted.
+    /// If both had the same name, deleting the old object may have removed the new object.
     pub(crate) fn probe_successor(&mut self, id: ResourceId, deleted: Option<&Text>) {
         let owner = self.state.resources.get(&id);
         let Some(current) = owner.and_then(|owner| owner.current) else {
@@ -187,8 +193,10 @@ impl ApplyContext<'_> {
     }
 }
 
-/// If a delete-first replacement has failed and left the resource without an object, returns the
-/// record of the deleted instance, from whose definition the object can be recreated.
+/// Returns the old instance's record if the resource must fall back to its previous definition.
+///
+/// This happens when the old object was deleted first and creating its replacement has failed, so
+/// that the resource has no object at all.
 fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     let resource = state.resource(id);
     let previous = resource.row.predecessor.as_deref()?;
@@ -196,16 +204,18 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     let has_no_object = state
         .instances_of(id)
         .all(|instance| state.instance(instance).row.is_absent());
-    // Deliberately ignore whether the stack is stopped. Falling back now is harmless, because a
-    // stopped stack starts no action. It cannot be left for later, because resuming the stack does
-    // not re-evaluate this resource.
+    // Fall back even if the stack is stopped. Resuming the stack does not re-evaluate this
+    // resource, so the decision must be made now. Doing so is harmless, because a stopped stack
+    // starts no action.
     let is_pending = retry_state.failed && previous.fallback_after.is_none() && has_no_object;
     is_pending.then(|| previous.clone())
 }
 
-/// Returns whether every resource that the `previous` definition references is still a dependency
-/// of resource `id`. If not, recreating the object from that definition could start before a
-/// referenced resource is ready.
+/// Checks that resource `id` still depends on every resource that its `previous` definition
+/// references.
+///
+/// A resource waits only for its current dependencies. If one has been dropped, recreating the
+/// object from `previous` could start before that resource is ready.
 fn references_are_dependencies(state: &State, id: ResourceId, previous: &Predecessor) -> bool {
     let mut missing = state.referenced_names(std::iter::once(previous.definition));
     for required in &state.resource(id).row.requires {

@@ -53,9 +53,9 @@ impl ApplyContext<'_> {
             reason,
         });
         if self.state.instance(id).row.is_repair_held() {
-            // The new hold overwrites the hold on the drift repair, which would let that repair run
-            // without approval. Discard the recorded drift, since the provider has just found the
-            // object.
+            // An instance stores only one pending approval. Storing this replacement would
+            // overwrite that of the drift repair, and the repair would then run unapproved. Drop
+            // the recorded drift to prevent that. The provider has just found the object anyway.
             self.edit_metadata(id, |row| row.drift = None);
             self.track_drift(id, false);
         }
@@ -86,19 +86,19 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Lets an action that waits for approval be attempted again, after the operator retries the
+    /// Retries an action that is waiting for approval. Called when the operator retries the
     /// resource or resubmits the stack.
     ///
-    /// If many objects vanished at once, recreating them still needs approval. A routine submission
-    /// does not confirm that they are really gone.
+    /// Does not apply to recreating objects after a mass disappearance. A routine submission does
+    /// not confirm that those objects are really gone.
     pub(crate) fn retry_held(&mut self, id: InstanceId) {
         if self.is_retryable(id) {
             self.release_hold(id);
         }
     }
 
-    /// Lets up to `limit` of the stack's actions that wait for approval be attempted again. Returns
-    /// how many were released, and whether more can be released.
+    /// Retries up to `limit` of the stack's actions that are waiting for approval. Returns the
+    /// number of retried actions, and whether more remain.
     pub(crate) fn retry_held_batch(&mut self, stack: StackId, limit: usize) -> (usize, bool) {
         let held = self.state.stack(stack).held.iter().copied();
         let mut retryable = held.filter(|id| self.is_retryable(*id));
@@ -138,8 +138,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Updates whether the instance is listed in its stack as waiting for approval. Emits an
-    /// `ApprovalRequired` event when the wait begins.
+    /// Adds the instance to its stack's set of instances that wait for approval, or removes it, as
+    /// needed. Emits an `ApprovalRequired` event when the wait begins.
     pub(crate) fn update_held(&mut self, id: InstanceId) {
         let reason = hold_reason(self.state, id);
         let owner = self.state.instance(id).row.resource;

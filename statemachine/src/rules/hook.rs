@@ -17,7 +17,9 @@ use crate::rules::Readiness;
 use crate::rules::delete::delete_readiness;
 use crate::state::State;
 
-/// If the resource is paused at a hook, returns a `Readiness` that postpones `action` indefinitely.
+/// Postpones `action` indefinitely if the resource is paused at a hook (a breakpoint that an
+/// operator must clear). Otherwise returns `None`.
+///
 /// A delete also waits for the `pre-update` hook of an enclosing group or nested template.
 pub(crate) fn hook_readiness(state: &State, id: ResourceId, action: Action) -> Option<Readiness> {
     let own = state.resource(id).row.hooks.as_deref();
@@ -46,9 +48,9 @@ fn reached_hook(state: &State, id: ResourceId) -> Option<Hook> {
         return None;
     }
     if is_gate(state, id) {
-        // A `//hooks` placeholder can be new although its group or nested template already exists.
-        // Its own state therefore does not say which hook applies, so use whichever hook is
-        // pending.
+        // This placeholder carries the hooks of a group or nested template. The placeholder can be
+        // new even if the group already exists, so its state does not show whether the group is
+        // being created or updated. Use whichever hook is pending.
         return if_pending(Hook::PreCreate).or(if_pending(Hook::PreUpdate));
     }
     let Some(current) = resource.current else {
@@ -72,8 +74,8 @@ impl ApplyContext<'_> {
             .for_each(|id| self.arm_hooks(id, consent));
     }
 
-    /// Makes the resource's hooks pending for a new change. Omits the create hooks if the object
-    /// already exists, and the update hooks otherwise.
+    /// Activates the resource's hooks (breakpoints) for a new change. The create hooks are skipped
+    /// if the object already exists. Otherwise the update hooks are skipped.
     pub(crate) fn arm_hooks(&mut self, id: ResourceId, consent: ConsentScope) {
         let resource = self.state.resource(id);
         let hooks = resource.policy().map(|policy| policy.hooks);
@@ -94,9 +96,9 @@ impl ApplyContext<'_> {
         self.set_hooks(id, pending, None);
         self.wake_removed_contents(id);
         if has_contents && pending.contains(Hook::PostUpdate) {
-            // Force an update of the group's or nested template's placeholder, so that it reaches
-            // its `post-update` hook. The resources inside may change even if the placeholder does
-            // not.
+            // This resource is a placeholder for a group or nested template, and reaches its
+            // `post-update` hook only by being updated. The contents can change while the
+            // placeholder stays the same, so force the update.
             self.force_update(id);
         }
         if pending.contains(Hook::PreUpdate) {
@@ -104,9 +106,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// If `id` is the `//hooks` placeholder of a group or nested template, re-evaluates the
-    /// resources that were removed from inside it. Their deletion waits for the placeholder's
-    /// `pre-update` hook.
+    /// Re-evaluates the resources that were removed from a group or nested template, because their
+    /// deletion waits for its `pre-update` hook.
+    ///
+    /// Does nothing unless `id` is the `//hooks` placeholder resource that carries that hook.
     fn wake_removed_contents(&mut self, id: ResourceId) {
         if is_gate(self.state, id) {
             let is_removed = |id: &ResourceId| self.state.resource(*id).definition().is_none();
@@ -128,9 +131,9 @@ impl ApplyContext<'_> {
         match resource.definition() {
             None => {}
             Some(_) if !read_only => self.record_revision_cause(id, consent),
-            // The read-only resource is otherwise up to date. If reading it again gives a different
-            // result, the external data has changed, so treat that as drift and not as part of the
-            // submission.
+            // The submission did not change this read-only resource. If reading it again gives a
+            // new result, the cause must be external. Record the read as drift, not as the user's
+            // change.
             Some(desired) if desired == row.definition && row.fingerprint.is_some() => {
                 self.record_drift(id)
             }
@@ -161,9 +164,9 @@ impl ApplyContext<'_> {
     /// yet, pauses the resource there and returns `true`.
     pub(crate) fn reach_hook_after(&mut self, id: ResourceId, hook: Hook) -> bool {
         let pending = self.pending_hooks(id);
-        // Adding a hook to an existing group or nested template creates its placeholder resource.
-        // For the group as a whole that is an update, so pause at `post-update` instead of
-        // `post-create`.
+        // The hooks of a group or nested template live on a placeholder resource. Adding a hook to
+        // an existing group creates that placeholder, although the group itself is being updated.
+        // Pause at `post-update` in that case, not at `post-create`.
         let ends_update = hook == Hook::PostCreate
             && pending.contains(Hook::PostUpdate)
             && contents(self.state, id).next().is_some();

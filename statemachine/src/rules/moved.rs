@@ -7,9 +7,9 @@ use crate::message::Message;
 use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// Completes a rename by moving all instances of the removed resource to the resource whose
-    /// `moved_from` names it. Returns `true` if any instance moved and the resource must be
-    /// re-evaluated.
+    /// Completes a rename that was declared with `moved_from`, by moving all instances from the old
+    /// resource to the new resource. Returns `true` if any instance moved, in which case `id` must
+    /// be re-evaluated.
     pub(crate) fn move_renamed(&mut self, id: ResourceId) -> bool {
         let Some((from, to, reused)) = pending_move(self.state, id) else {
             return false;
@@ -18,8 +18,8 @@ impl ApplyContext<'_> {
             self.forget(planned);
         }
         self.clear_retry_state(RetrySubject::Resource(to));
-        // Move deposed instances too. If a replacement is in progress, an old instance that stayed
-        // under the old name would be deleted immediately.
+        // Move all instances, including an old instance whose replacement is still in progress. The
+        // old name is no longer declared, so an instance left there would be deleted immediately.
         let all: Vec<InstanceId> = self.state.instances_of(from).collect();
         for instance in all {
             self.move_instance(instance, to);
@@ -41,8 +41,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Finds a pending rename that involves this resource. Returns `(old resource, new resource, first
-/// reusable instance)`.
+/// Finds an unfinished rename (`moved_from`) in which `id` is the old or the new resource. Returns
+/// the old resource, the new resource, and an instance that the new resource can take over.
 fn pending_move(state: &State, id: ResourceId) -> Option<(ResourceId, ResourceId, InstanceId)> {
     let outgoing = move_targets(state, id).map(|target| (id, target));
     let incoming = move_source(state, id).map(|source| (source, id));
@@ -55,8 +55,8 @@ pub(crate) fn move_targets(state: &State, id: ResourceId) -> impl Iterator<Item 
     let row = &state.resource(id).row;
     let moved = &state.stack(row.stack).moved;
     let bound = |target| (row.name.clone(), ResourceId(target));
-    // Fast path for the common case of a stack without renames. Building the range bounds clones
-    // the name, which costs a cache miss.
+    // Most stacks have no renames, so skip the range lookup for them. The lookup would clone the
+    // resource's name, which costs a cache miss.
     let targets = match moved.is_empty() {
         true => Default::default(),
         false => moved.range(bound(0)..=bound(u64::MAX)),

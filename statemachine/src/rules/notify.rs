@@ -1,10 +1,10 @@
-//! Notifies dependents that a dependency has settled.
+//! Notifies dependents when a resource has settled, that is, reached its desired state.
 //!
-//! Each log entry delivers a bounded number of notifications. The rest are saved in the stack's
-//! row, and no action starts in the stack until all are delivered.
+//! Each log entry delivers a limited number of notifications. The remaining work is saved in the
+//! stack's row, and no action starts in the stack until that work is done.
 //!
-//! The traversal is depth-first, so even in a large graph, only a few resources are partway through
-//! notifying their dependents at any time.
+//! The traversal is depth-first. Even in a large graph, progress therefore has to be saved for only
+//! a few resources at a time.
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, RetrySubject};
@@ -70,9 +70,9 @@ impl ApplyContext<'_> {
                 self.state.notified.insert(id, dependent);
             }
             _ => {
-                // This is the last dependent. Pop the resource now, because notifying the dependent
-                // may push another entry on top. Otherwise `settling` would grow with the length of
-                // a dependency chain.
+                // This is the last dependent, so the resource is done. Pop the resource from
+                // `settling` before notifying the dependent, which may push itself. Otherwise
+                // `settling` would grow as deep as the longest dependency chain.
                 self.state.notified.remove(&id);
                 self.settling.pop();
             }
@@ -84,8 +84,11 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Stops telling dependents that the resource has settled, because it is unsettled again.
-    /// Returns the id of the last dependent already told, or `ALL` if every dependent was told.
+    /// Stops notifying dependents that the resource is up to date (settled), because the resource
+    /// has changed again.
+    ///
+    /// Dependents are notified in id order. Returns the id of the last dependent notified, or `ALL`
+    /// if none remained.
     pub(crate) fn cancel_notifications(&mut self, id: ResourceId) -> ResourceId {
         match self.state.notified.remove(&id) {
             Some(through) => {

@@ -39,8 +39,8 @@ fn deletion_step(state: &State, id: InstanceId) -> Option<(usize, bool)> {
     Some((step, stack.row.planned_steps()[step].deletes_first()))
 }
 
-/// Returns whether the instance is due for deletion in a `DeleteFirst` step of the stack's plan.
-/// Such a deletion does not wait for any create or update.
+/// Returns whether the stack's plan deletes the instance up front, in a `DeleteFirst` step, and
+/// that deletion is due. Such a deletion does not wait for any create or update.
 pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let is_replaced = || {
@@ -53,8 +53,8 @@ pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
         && !is_never_deleted(state, id)
 }
 
-/// Returns the name of a resource whose unfinished action, in an earlier plan step, keeps `step`
-/// from starting.
+/// If `step` of the plan must wait for an earlier step, returns the name of a resource whose action
+/// in that earlier step is unfinished.
 fn blocker(state: &State, stack: &Stack, step: usize) -> Option<Text> {
     let resource = match stack.order.blocker(step)? {
         Work::Apply(id) => id,
@@ -78,8 +78,9 @@ pub(crate) fn delete_order_wait(state: &State, id: InstanceId) -> Option<WaitRea
 pub(crate) fn apply_order_wait(state: &State, id: ResourceId) -> Option<WaitReason> {
     let (resource, stack) = (state.resource(id), stack_of(state, id));
     let step = *stack.order.resources.get(&resource.row.name)?;
-    // Never delay the retry of a create whose outcome is unknown. A deletion in an earlier step may
-    // itself be waiting for that outcome, which would deadlock.
+    // If the outcome of an earlier create is unknown, let its retry ignore the plan's order. A
+    // deletion in an earlier step may be waiting for that outcome, so waiting for the step could
+    // deadlock.
     let is_unknown = |current| state.instance(current).row.is_unknown();
     if resource.current.is_some_and(is_unknown) {
         return None;
@@ -87,8 +88,10 @@ pub(crate) fn apply_order_wait(state: &State, id: ResourceId) -> Option<WaitReas
     blocker(state, stack, step).map(|first| WaitReason::Requires { first, count: 1 })
 }
 
-/// Prevents a deadlock in the plan's order. If a step deletes an instance and a later step deletes
-/// a direct or indirect dependent, each deletion would wait for the other. The dependent is then
+/// Removes ordering constraints that would deadlock.
+///
+/// A dependent must be deleted before its dependency. If the plan puts a direct or indirect
+/// dependent in a later step, the two deletions would wait for each other. Such a dependent is
 /// removed from its step.
 ///
 /// Examines the `DeleteFirst` steps if `is_first` is set, and otherwise the `DeleteLast` steps.
@@ -147,8 +150,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Discards the step order of the last plan once the stack has converged. No action is waiting
-    /// for a step by then, so nothing needs re-evaluating.
+    /// Discards the ordering constraints of the last plan once the stack has converged. All planned
+    /// actions have finished by then, so no resource needs to be re-evaluated.
     pub(crate) fn expire_order(&mut self, id: StackId) {
         if !self.state.stack(id).row.planned_steps().is_empty() {
             self.state.stack_mut(id).order = OrderIndex::default();
@@ -204,8 +207,8 @@ impl ApplyContext<'_> {
         self.wake_steps(stack, changed);
     }
 
-    /// Updates the progress of the plan step that creates or updates this resource. Until the
-    /// resource settles, the steps that come after that step must wait.
+    /// If a step of the stack's plan creates or updates this resource, records whether the resource
+    /// has reached its desired state. Steps that depend on that step wait until then.
     pub(crate) fn update_apply_step(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let order = &stack_of(self.state, id).order;
@@ -215,8 +218,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Updates the progress of the plan step that deletes this instance. While the deletion is
-    /// pending, the steps that come after that step must wait.
+    /// If a step of the stack's plan deletes this instance, records whether that deletion is still
+    /// pending. Steps that depend on that step wait until the deletion is done.
     pub(crate) fn update_deletion_step(&mut self, id: InstanceId) {
         let Some((step, is_first)) = deletion_step(self.state, id) else {
             return;
@@ -228,8 +231,9 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         self.set_pending(owner, step, Work::Delete(id), is_pending);
         let resource = self.state.resource(owner);
-        // An instance that has settled will not be deleted, so take it out of the step. Wait until
-        // no change is queued, because a queued change may still remove the resource.
+        // The plan lists this instance for deletion. If the instance is current and up to date, no
+        // deletion will happen, so remove it from the step. Do so only once no change is queued,
+        // because a queued change may still remove the resource.
         let is_final = !self.loading && !stack_of(self.state, owner).has_pending_changes();
         if is_final && resource.settled && resource.current == Some(id) {
             self.remove_from_step(resource.row.stack, step, id);

@@ -31,9 +31,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns whether the resource has failed and its current instance awaits deletion, as after a
-/// create that failed partway. The resource still counts as failed, because that deletion is only a
-/// cleanup.
+/// Returns whether the resource has failed and left an instance that must be cleaned up, as after a
+/// partial create. The pending cleanup does not stop the resource from counting as failed.
 pub(crate) fn failed_with_leftover(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let failed = resource
@@ -47,8 +46,9 @@ pub(crate) fn failed_with_leftover(state: &State, id: ResourceId) -> bool {
     failed && leftover.is_some()
 }
 
-/// Returns whether the resource uses its previous definition after a failed replacement, and is
-/// idle: no action is running or has an unknown outcome.
+/// Returns whether the resource has fallen back to its previous definition after a failed
+/// replacement. Returns `false` while the resource has a running action or an action with an
+/// unknown outcome.
 pub(crate) fn is_idle_in_fallback(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let is_busy = resource.current.is_some_and(|current| {
@@ -83,8 +83,8 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
         if ready(current.slot) || ready(resource.slot) {
             return Some(Phase::Ready);
         }
-        // Show a replacement as waiting for approval only if the dependencies have settled. Until
-        // then, their values may change and make the replacement unnecessary.
+        // Do not show a replacement as waiting for approval while its dependencies are still
+        // changing. Their final values may make the replacement unnecessary.
         let is_held = |id| {
             (resource.unsettled == 0 || !state.wanted(id))
                 && hold_reason(state, id).is_some_and(|reason| reason.is_destructive())
@@ -105,8 +105,9 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
     if ready(resource.slot) {
         return Some(Phase::Ready);
     }
-    // Skip the readiness check if possible. While a dependency is unsettled, only a probe can have
-    // failed, and only an `Unknown` instance is probed.
+    // Avoid calling `apply_readiness` if the resource cannot have failed. While the resource waits
+    // for a dependency, the only action that can run is a probe, and only for an `Unknown`
+    // instance.
     let may_have_failed = resource.unsettled == 0 || current.is_some_and(|it| it.row.is_unknown());
     let failed = may_have_failed
         && matches!(

@@ -93,8 +93,8 @@ pub(crate) fn check_placement(
         return Err(AssignRejection::WrongHost(host.clone()));
     }
     if bound {
-        // Skip the label check. Placement labels only guide the choice of a host, and this instance
-        // is already bound to a host.
+        // Placement labels serve only to choose a host. This instance already has a host, so the
+        // engine's labels need not match.
         return Ok(());
     }
     let Some(policy) = state.resource(resource).policy() else {

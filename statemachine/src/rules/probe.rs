@@ -28,9 +28,9 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     if row.on_hold || !row.traits.can_probe {
         return Readiness::Blocked(WaitReason::OnHold(id));
     }
-    // No probe is needed if the interrupted create can be repeated with the same idempotency key.
-    // But if that create cannot run now, probe anyway. Other instances, such as an instance with
-    // the same name, may be waiting to learn whether the object exists.
+    // Repeating an interrupted create with the same idempotency key also reveals its outcome, so no
+    // probe is needed in that case. But probe anyway if the create is blocked. Other instances,
+    // such as one with the same name, may be waiting to learn whether the object exists.
     let apply_failed = state
         .resource(row.resource)
         .retry_state
@@ -47,8 +47,9 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     let late_until_ms = late_effect_until(state, id);
     let retry_state = instance.retry_state.as_deref();
     if let Some(retry_state) = retry_state.filter(|retry_state| retry_state.failed) {
-        // The probe has used up its attempts. Give that failure as the wait reason, even if the
-        // probe also waits for a dependency or for an interrupted call.
+        // The probe has exhausted its attempts. Report that failure in preference to other wait
+        // reasons, such as an unprobed dependency or an interrupted call that may still take
+        // effect.
         return match (retry_readiness(state, retry_state, Action::Probe), first) {
             (Readiness::Later(action, from_ms, reason), None) => {
                 Readiness::Later(action, late_until_ms.unwrap_or(0).max(from_ms), reason)
@@ -70,17 +71,18 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     }
 }
 
-/// If a probe has found no object, returns the time until which the interrupted call may still take
-/// effect. Otherwise returns `None`.
+/// A probe that finds no object is not final, because the interrupted call may still create the
+/// object. Returns the time until which that is possible, or `None` if no probe has come up empty.
 pub(crate) fn late_effect_until(state: &State, id: InstanceId) -> Option<u64> {
     let row = &state.instance(id).row;
     let seen_absent = row.effect.as_ref().is_some_and(|effect| effect.seen_absent);
     row.effect_visible_from_ms().filter(|_| seen_absent)
 }
 
-/// Returns whether the dependency `required` is `Unknown` and must be probed before its dependents
-/// are. Probing a dependent needs the dependency's attribute values, to compute the expected state.
-/// Returns `false` if the dependency cannot be probed.
+/// Returns whether the dependency `required` must be probed before its dependents.
+///
+/// A dependent's expected state is computed from its dependencies' attributes, so an `Unknown`
+/// dependency goes first. Returns `false` if the dependency cannot be probed.
 fn must_probe_first(state: &State, required: InstanceId) -> bool {
     state.instances.get(&required).is_some_and(|instance| {
         instance.row.observed == ObservedState::Unknown
@@ -93,10 +95,10 @@ fn must_probe_first(state: &State, required: InstanceId) -> bool {
     })
 }
 
-/// Returns whether a lost create can be repeated with the same idempotency key.
+/// Returns whether a create with an unknown outcome can be repeated with the same idempotency key.
 ///
-/// This requires that the provider honours idempotency keys, the object was never seen, a probe
-/// found no object, and the desired state is unchanged.
+/// The provider must honour idempotency keys, and the desired state must be unchanged. In addition,
+/// a probe must have found no object, and the object must never have been seen before.
 pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let Some(effect) = row.effect.as_deref().filter(|_| row.is_unknown()) else {
@@ -113,9 +115,10 @@ pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
         && effect.target_fingerprint == desired_fingerprint(state, row.resource)
 }
 
-/// Computes the fingerprint that applying `definition` gives the instance, from the current values
-/// of its dependencies. Used to determine what an interrupted action was applying. Returns `None`
-/// if the state of a dependency is not known.
+/// Reconstructs the fingerprint (a digest of the inputs) that an interrupted action was applying.
+/// The inputs are `definition` and the current values of the instance's dependencies.
+///
+/// Returns `None` if the state of a dependency is not known.
 pub(crate) fn compute_target_fingerprint(
     state: &State,
     id: InstanceId,

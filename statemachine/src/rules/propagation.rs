@@ -36,7 +36,8 @@ impl ApplyContext<'_> {
         self.unsettling.is_empty() && self.settling.is_empty()
     }
 
-    /// Saves the undelivered notifications in the rows of their stacks.
+    /// A log entry can notify only a limited number of dependents. Saves the remaining
+    /// notifications in their stacks' rows, so that later entries can deliver them.
     pub(crate) fn defer_notifications(&mut self) {
         let unsettling = std::mem::take(&mut self.unsettling);
         let settling = std::mem::take(&mut self.settling);

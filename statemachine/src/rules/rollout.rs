@@ -29,11 +29,11 @@ pub(crate) fn awaits_enclosing_rollout(state: &State, id: ResourceId) -> bool {
         .any(|marker| is_unfinished(state, *marker))
 }
 
-/// Returns whether a group's rolling update is unfinished, meaning that its marker has not been
-/// updated to the desired definition.
+/// Returns whether a group's rolling update is still in progress. `marker` is the internal resource
+/// that is updated last, so the rolling update ends when `marker` has its desired definition.
 ///
-/// This deliberately ignores whether the marker is settled. A member that fails after the update
-/// unsettles the marker, and that must not keep the group from shrinking.
+/// Checking whether `marker` is settled would be wrong. A member that fails later unsettles the
+/// marker, which would block the deletion of removed members.
 fn is_unfinished(state: &State, marker: ResourceId) -> bool {
     let desired = desired_fingerprint(state, marker);
     let current = state.resource(marker).current;
@@ -41,8 +41,11 @@ fn is_unfinished(state: &State, marker: ResourceId) -> bool {
 }
 
 impl ApplyContext<'_> {
-    /// If `id` is a group's `//rollout` marker, re-evaluates the resources that were removed from
-    /// the group. Their deletion waits for the marker to be updated.
+    /// Re-evaluates the members that were removed from a group, because their deletion waits for
+    /// the group's rolling update.
+    ///
+    /// Does nothing unless `id` is the internal `//rollout` resource, whose update marks the end of
+    /// the rolling update.
     pub(crate) fn wake_retired_members(&mut self, id: ResourceId) {
         let state = &*self.state;
         let row = &state.resource(id).row;

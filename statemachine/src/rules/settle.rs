@@ -84,9 +84,11 @@ pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Diges
     ))
 }
 
-/// Returns whether the resource's object is healthy, idle and up to date, and all dependencies are
-/// settled. The instance's `requires` list may be outdated. That does not matter here, because
-/// settling updates the list.
+/// Returns whether the resource needs no action: its object is healthy, idle and up to date, and so
+/// are its dependencies.
+///
+/// The dependency list recorded in the instance (`requires`) is not compared. That list is
+/// refreshed when the resource is marked as settled.
 fn matches_desired_state(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let Some(current) = resource.current else {

@@ -40,9 +40,11 @@ pub(crate) fn delete_wait(state: &State, id: InstanceId) -> Option<&SignalWaitRo
     awaits.filter(|awaits| awaits.action == Action::Delete)
 }
 
-/// Returns when to call the provider again for a delete that is waiting for a signal: now if a
-/// signal has arrived, otherwise at the timeout. Returns `None` if the delete is not waiting, or if
-/// it has failed and no signal has arrived since.
+/// Decides when to call the provider again for a delete that is waiting for an external signal. The
+/// call is due now if a signal has arrived, and otherwise when the wait times out.
+///
+/// Returns `None` if the delete is not waiting. Also returns `None` if the delete has failed and no
+/// new signal has arrived.
 pub(crate) fn delete_signal_readiness(state: &State, id: InstanceId) -> Option<Readiness> {
     let awaits = delete_wait(state, id)?;
     if has_new_signal(state, awaits) {
@@ -54,9 +56,10 @@ pub(crate) fn delete_signal_readiness(state: &State, id: InstanceId) -> Option<R
     (!has_failed).then_some(Readiness::Later(Action::Delete, from_ms, reason))
 }
 
-/// If the resource is waiting for a signal, returns a `Readiness` that postpones its next update
-/// until the wait times out. Returns `None` if it is not waiting, a signal has arrived, or its
-/// desired state has changed.
+/// Postpones the next update of a resource that is waiting for a signal, until the wait times out.
+///
+/// Returns `None` if there is no reason to postpone: the resource is not waiting, a signal has
+/// arrived, or its desired state has changed.
 pub(crate) fn signal_readiness(state: &State, id: ResourceId) -> Option<Readiness> {
     let awaits = current_signal_wait(state, id)?;
     if is_signalled(state, id) || desired_fingerprint(state, id) != Some(awaits.fingerprint) {
@@ -93,8 +96,10 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|id| self.enqueue(id));
     }
 
-    /// Makes the instance wait for a signal after a create or update call. If the instance was
-    /// already waiting for the same desired state (`fingerprint`), the original deadline is kept.
+    /// Makes the instance wait for a signal after a create or update call.
+    ///
+    /// `fingerprint` identifies the desired state being applied. If the instance was already
+    /// waiting with the same fingerprint, the timeout is not restarted.
     pub(crate) fn await_signal(
         &mut self,
         id: InstanceId,
@@ -125,8 +130,9 @@ impl ApplyContext<'_> {
         let awaits = SignalWaitRow {
             fingerprint,
             sources: self.signal_sources(id, assignment.definition, requested.reads_inbox),
-            // The first call only starts the wait, so all signals remain unprocessed. A later call
-            // has processed the signals that arrived before its assignment.
+            // Record the log index up to which the provider has seen the signals. The first call
+            // only starts the wait and processes no signals. Each later call processes those that
+            // arrived before the call was assigned.
             processed_through: before.as_ref().map_or(0, |_| assignment.token.0),
             until_ms,
             action: before.map_or(assignment.action, |before| before.action),
@@ -176,8 +182,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instances whose signals can end the wait: the instance itself, any instance
-    /// that its definition references by id, and optionally the stack's inbox.
+    /// Returns the instances that a waiting instance listens to. A signal sent to any of them can
+    /// end the wait.
+    ///
+    /// The list contains `id` itself and every instance that `definition` references by id. If
+    /// `reads_inbox` is set, signals sent to the whole stack count too.
     fn signal_sources(
         &self,
         id: InstanceId,

@@ -18,8 +18,8 @@ use crate::state::schedule::ScheduleKey;
 use crate::state::work::Work;
 
 impl ApplyContext<'_> {
-    /// Recomputes which actions of the resource and its instances can start, and updates the
-    /// stack's lists of ready and scheduled work accordingly.
+    /// Recomputes which actions of the resource and its instances can start now or at a later time.
+    /// Updates the stack's work lists, from which the leader picks actions to assign.
     pub(crate) fn update_slots(&mut self, id: ResourceId) {
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
@@ -153,9 +153,11 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Calls `readiness`, or just returns `Idle` if the caller already knows that the action is
-/// blocked. This is an optimization: finding the exact blocker costs several cache misses, and
-/// neither `Idle` nor `Blocked` actions are scheduled.
+/// Returns `Idle` if `is_blocked` is set, and otherwise calls `readiness`.
+///
+/// This is an optimization. For a blocked action, `readiness` would spend several cache misses on
+/// finding the reason. The reason is not needed here, because `Idle` and `Blocked` actions both
+/// stay unscheduled.
 fn unless_blocked(is_blocked: bool, readiness: impl Fn() -> Readiness) -> Readiness {
     debug_assert!(!(is_blocked && is_schedulable(&readiness())));
     match is_blocked {

@@ -37,8 +37,8 @@ use crate::state::resource::DependentRange;
 pub(super) const ALL: ResourceId = ResourceId(u64::MAX);
 
 impl ApplyContext<'_> {
-    /// Marks a resource as unsettled, schedules its evaluation, and starts unsettling its
-    /// transitive dependents.
+    /// Marks a resource as no longer up to date (unsettled) and queues it for evaluation. Also
+    /// starts propagating that status to its direct and indirect dependents.
     pub(crate) fn unsettle(&mut self, id: ResourceId) {
         self.enqueue(id);
         let resource = self.state.resource_mut(id);
@@ -48,8 +48,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Starts notifying dependents that the resource is no longer settled. Skips dependents that
-    /// were never told that it had settled.
+    /// Starts notifying dependents that the resource is no longer up to date (settled).
+    ///
+    /// The resource may still have been announcing that it had settled. Dependents that never got
+    /// that notification need no correction, and are skipped.
     fn begin_unsettling(&mut self, id: ResourceId) {
         let through = self.cancel_notifications(id);
         let span = DependentRange {
@@ -132,8 +134,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Called once all direct dependents know that resource `id` is unsettled. Re-evaluates the
-    /// resources that could not settle while notifications were pending.
+    /// Called once all direct dependents have been told that resource `id` is no longer up to date.
+    /// Some resources could not be marked as settled while those notifications were pending, and
+    /// are re-evaluated now.
     fn finish_unsettling(&mut self, id: ResourceId) {
         self.state.unsettling.remove(&id);
         let resource = self.state.resource(id);
@@ -149,9 +152,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Keeps a resource from settling while any resource of its stack is still notifying dependents
-    /// that it became unsettled. Returns `true` if the resource must wait. It is then re-evaluated
-    /// after the last notification.
+    /// Returns `true` if the resource must not be marked as up to date (settled) yet.
+    ///
+    /// This is the case while any resource in the stack is still telling its dependents that it has
+    /// changed. The resource is re-evaluated after the last of those notifications.
     pub(crate) fn defer_settling(&mut self, id: ResourceId) -> bool {
         let stack = self.state.resource(id).row.stack;
         let stack = self.state.stack_mut(stack);
@@ -174,11 +178,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Moves a dependent from `settled` to `waiting` without a full evaluation, which keeps
-    /// propagation through large graphs cheap.
+    /// Changes a resource's phase from `Settled` to `Waiting` because a dependency has changed.
+    /// This shortcut skips the full evaluation of the resource, which matters in large graphs.
     ///
-    /// A full evaluation is still scheduled if the resource has deposed instances or may be
-    /// affected by a cascading delete.
+    /// The resource is still evaluated if it has old instances that await deletion, or if a
+    /// dependency's replacement may require deleting it.
     fn set_waiting(&mut self, id: ResourceId) {
         let may_cascade = self.may_cascade_delete(id);
         let resource = self.state.resource_mut(id);

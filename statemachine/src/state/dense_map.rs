@@ -12,8 +12,8 @@ use std::ops::Bound::{self, Excluded, Included, Unbounded};
 /// of entries that an insertion must shift.
 const MAX_RUN_ENTRIES: usize = 64;
 
-/// How much capacity is added to a full vector of entries. The usual doubling would leave as much
-/// space unused as a `BTreeMap` does.
+/// The number of entries by which a full vector grows. Doubling the capacity, as `Vec` does by
+/// default, would waste as much memory as the `BTreeMap` that this type replaces.
 const GROWTH_ENTRIES: usize = 8;
 
 /// A short vector that holds a contiguous key range of the map, sorted by key.
@@ -21,10 +21,12 @@ type Run<K, V> = Vec<(K, V)>;
 
 #[derive(Clone)]
 pub(crate) struct DenseMap<K, V> {
-    /// Nonempty sorted vectors of entries, each keyed by an inclusive upper bound on its keys. The
-    /// bound does not change when the entry with that key is removed.
+    /// The map's entries, divided into nonempty sorted vectors. Each vector is stored under a key
+    /// that is at least as large as all keys in the vector. That key stays the same even if its own
+    /// entry is removed.
     runs: BTreeMap<K, Run<K, V>>,
-    /// The entries whose keys are greater than every key of `runs`.
+    /// The last sorted vector of the map. Holds all entries whose keys are greater than every key
+    /// in `runs`.
     tail: Run<K, V>,
     len: usize,
 }
@@ -59,7 +61,8 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
         Some(&self.run_from(key)?[0].1)
     }
 
-    /// Returns the entry for `key`, followed by the remaining entries of its run.
+    /// Finds the sorted vector (run) that contains `key`, and returns its entries from `key`
+    /// onwards.
     fn run_from<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&[(K, V)]>
     where
         K: Borrow<Q>,
@@ -153,11 +156,14 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
     }
 }
 
-/// Looks up keys in any order, but avoids the tree search for a key that closely follows the
-/// previous key, as the members of a group do.
+/// Speeds up a series of lookups by remembering the position of the previous match.
+///
+/// Keys may come in any order. A key that closely follows the previous key is found without a tree
+/// search, which is typical for the members of a group.
 pub(crate) struct Cursor<'m, K, V> {
     map: &'m DenseMap<K, V>,
-    /// The entries after the previous match, up to the end of their run.
+    /// The entries that follow the previous match, up to the end of the sorted vector that contains
+    /// that match.
     following: &'m [(K, V)],
 }
 

@@ -4,8 +4,11 @@ use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::state::State;
 
-/// Returns whether the instance may have to be deleted without waiting for its dependents. Unlike
-/// `deletes_before_create`, this ignores whether the resource is currently declared.
+/// Returns whether the instance might have to be deleted early to make room for a new object,
+/// without waiting for its dependents.
+///
+/// This is a conservative form of `deletes_before_create`, which also checks whether the resource
+/// is still declared.
 pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
     instance.cascade_delete
@@ -13,11 +16,11 @@ pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
         || name_claimant(state, id).is_some()
 }
 
-/// Returns the first resource in the same stack that cannot be created because the object of
-/// `holder` has the name that it needs.
+/// Returns a resource whose create is blocked because the object of `holder` has the name that it
+/// needs.
 ///
-/// Resources in other stacks are ignored. They cannot cause a deadlock, because the dependents of
-/// `holder` never wait for them.
+/// Only the same stack is searched. Within a stack, the dependents of `holder` may be waiting for
+/// the blocked resource, which would deadlock. They never wait for a resource of another stack.
 pub(crate) fn name_claimant(state: &State, holder: InstanceId) -> Option<ResourceId> {
     if state.blocked.is_empty() || !state.has(Feature::NeededNamesAreFreed) {
         return None;

@@ -11,9 +11,10 @@ pub(crate) struct Instance {
     pub(crate) row: InstanceRow,
     /// Number of dependents with an action in flight.
     pub(crate) busy_requirers: u32,
-    /// Set if the instance must be deleted early, as part of a cascading delete. This happens when
-    /// a dependency is replaced delete-first and this instance cannot be updated in place. Also set
-    /// if a `DeleteFirst` step of the stack's plan deletes the instance.
+    /// Set if the instance must be deleted early, for one of two reasons.
+    ///
+    /// Either a dependency is deleted ahead of its replacement, and this instance cannot be updated
+    /// to use the new object. Or the stack's plan lists the instance in a `DeleteFirst` step.
     pub(crate) cascade_delete: bool,
     /// Set if the instance is included in its stack's count of obsolete instances.
     pub(crate) unwanted: bool,
@@ -56,7 +57,8 @@ impl Instance {
 }
 
 impl InstanceRow {
-    /// Returns the current assignment, unless the assignment was lost.
+    /// Returns the action that an engine is currently running for this instance. An action does not
+    /// count if the engine's lease has ended.
     pub(crate) fn in_flight(&self) -> Option<&AssignmentRow> {
         self.assignment
             .as_deref()
@@ -77,15 +79,18 @@ impl InstanceRow {
         )
     }
 
-    /// Returns whether the instance must be deleted without waiting for its dependents. Assumes
-    /// that its resource is still desired.
+    /// Returns whether this instance must be deleted before its resource can get a new object. Such
+    /// a deletion does not wait for dependents. The caller must check that the resource is still
+    /// declared.
     pub(crate) fn may_delete_before_create(&self) -> bool {
         self.is_delete_first() || (self.is_current() && (self.delete_begun || self.tainted))
     }
 
-    /// Returns whether the deletion may still be called off. This is the case while the first
-    /// delete attempt is assigned: if the resource is declared again before the call starts, the
-    /// engine declines the attempt.
+    /// Returns whether the instance's deletion can still be cancelled by declaring the resource
+    /// again.
+    ///
+    /// This is possible only while the first delete attempt is assigned. If the engine has not
+    /// called the provider yet, it declines the attempt and the object stays intact.
     pub(crate) fn is_delete_revocable(&self) -> bool {
         let is_first = self.in_flight().is_some_and(|flight| flight.first_delete);
         is_first && self.is_current() && !self.tainted
@@ -101,8 +106,8 @@ impl InstanceRow {
         self.observed == ObservedState::Unknown && self.in_flight().is_none()
     }
 
-    /// If the instance is `Unknown` and only the host that made the interrupted call can determine
-    /// its outcome, returns that host.
+    /// Returns the host on which an `Unknown` instance must be probed, if any. Some calls store
+    /// their result on the host that made them, so only that host can determine the outcome.
     pub fn pinned_host(&self) -> Option<&Text> {
         let effect = self.effect.as_deref().filter(|_| self.is_unknown());
         effect.and_then(|effect| effect.host.as_ref())
@@ -140,8 +145,10 @@ impl InstanceRow {
             && !self.tainted
     }
 
-    /// Returns whether a plan can cancel the instance's deletion and put it back into use. This
-    /// covers existing objects that the convergence rules would never restore by themselves. See
+    /// Returns whether the instance can be put back into use only by an explicit plan action.
+    ///
+    /// This applies if the object still exists but would never be restored automatically, for
+    /// example because its deletion has begun. See
     /// [`PlannedActions::restore`](crate::command::PlannedActions::restore).
     pub fn is_restorable_by_plan(&self) -> bool {
         let is_first_attempt = self.in_flight().is_some_and(|flight| flight.first_delete);
@@ -160,8 +167,11 @@ impl InstanceRow {
             .map(|output| output.digest)
     }
 
-    /// Returns the time by which the effect of every attempt is guaranteed to be visible. One
-    /// millisecond is added in case a call takes effect exactly at its deadline.
+    /// Returns the time from which a read is certain to see the effects of all provider calls made
+    /// so far.
+    ///
+    /// This is the last call's deadline plus the provider's visibility lag. One millisecond is
+    /// added in case a call takes effect exactly at its deadline.
     pub(crate) fn effect_visible_from_ms(&self) -> Option<u64> {
         let last_ms = self.effect.as_deref()?.not_after_ms;
         Some(last_ms.saturating_add(u64::from(self.traits.lag_ms) + 1))
@@ -210,16 +220,18 @@ impl LifecycleState {
         use Action::{Create, Delete, Probe, Update};
         use LifecycleState::{Absent, None, Present, Running, Unknown};
         let legal: &[LifecycleState] = match self {
-            // A new instance starts as `Absent` if its object is about to be created. The other
-            // states are for a stray object that a late report revealed.
+            // A new instance normally starts as `Absent`. An instance starts as `Present` or
+            // `Unknown` only to track a stray object, which an engine reported after its assignment
+            // had ended.
             None => &[Absent, Present, Unknown],
-            // The create is retried, a late report arrives, or the instance is forgotten.
+            // The create is attempted, a delayed result of an earlier create arrives, or the
+            // instance is removed from the state.
             Absent => &[Running(Create), Present, Unknown, None],
-            // The instance is probed, its create is repeated with the same idempotency key, or a
-            // late report or an operator supplies its state.
+            // An unknown state is resolved by a probe, by repeating the create with the same
+            // idempotency key, by a delayed report from the engine, or by an operator.
             Unknown => &[Running(Probe), Running(Create), Absent, Present, None],
-            // The object is updated, deleted, found missing or retained, or a late report makes its
-            // state uncertain.
+            // An update or delete starts, or a delayed result makes the object's state uncertain.
+            // The instance is removed if its object is found missing or is left in place.
             Present => &[Running(Update), Running(Delete), Unknown, None],
             // A running action can succeed, fail or be lost.
             Running(Create) => &[Absent, Present, Unknown, None],

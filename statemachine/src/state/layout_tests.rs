@@ -1,4 +1,5 @@
-//! Pins the memory layout of the types that exist once per resource.
+//! Tests that the types allocated for every resource keep their memory layout. Any growth is
+//! multiplied by the number of resources.
 
 use super::instance::InstanceActivity;
 use super::resource::ResourceActivity;
@@ -8,16 +9,16 @@ use crate::row::{
     StagedRow,
 };
 
-/// The memory budget is 700 bytes per settled resource, including its name, outputs and index
-/// entries. If a new field makes this test fail, move the field to the type's `Sparse` part, unless
-/// most resources set the field.
+/// A converged resource may use at most 700 bytes of memory, including its name, outputs and index
+/// entries. If a new field makes this test fail, move the field into the type's `Sparse` struct,
+/// which is allocated only when used. Keep a field inline only if most resources set it.
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn per_resource_types_keep_their_size() {
     assert_eq!(size_of::<Option<Resource>>(), 200);
     assert_eq!(size_of::<Option<Instance>>(), 232);
-    // These types also exist once per resource during a large update: a `StagedRow` until the
-    // change is applied, then the old `DesiredRow` for rollback.
+    // During a large update, each resource also has a `StagedRow` until the change is applied.
+    // Afterwards, its previous `DesiredRow` is kept for rollback.
     assert_eq!(size_of::<StagedRow>(), 120);
     assert_eq!(size_of::<DesiredRow>(), 104);
 }

@@ -61,11 +61,14 @@ pub(crate) struct State {
     pub(crate) dependents: edges::EdgeIndex<ResourceId>,
     /// Instance dependency edges.
     pub(crate) required_by: edges::EdgeIndex<InstanceId>,
-    /// Number of instances in the `Unknown` lifecycle state. When zero, `wake_unknown_requirers`
-    /// skips its scan.
+    /// Number of instances in the `Unknown` lifecycle state. Lets `wake_unknown_requirers` skip its
+    /// search for such instances when none exist.
     pub(crate) unknown_instances: usize,
-    /// Progress of telling dependents that a resource has settled. Maps the resource to the last
-    /// dependent notified, in id order. The entry is removed when all are notified.
+    /// Resources that have reached their desired state (settled) and are still notifying their
+    /// dependents.
+    ///
+    /// Dependents are notified in id order, and the value is the last dependent notified. The entry
+    /// is removed once all are notified.
     pub(crate) notified: BTreeMap<ResourceId, ResourceId>,
     /// Progress of telling dependents that a resource has become unsettled. Maps the resource to
     /// the id range of the dependents that have not been notified yet.
@@ -87,7 +90,8 @@ pub(crate) struct State {
     pub(crate) signals: BTreeMap<InstanceId, Signals>,
     /// Instances that are waiting for a signal, as `(signal recipient, waiting instance)`.
     pub(crate) signal_waiters: BTreeSet<(InstanceId, InstanceId)>,
-    /// Instances that address another object by its physical id.
+    /// Finds the instances that act on a given object, such as the software deployments of a
+    /// server.
     pub(crate) targets: targets::TargetIndex,
     /// Records of recently deleted stacks.
     pub(crate) deleted_stacks: BTreeMap<StackId, DeletedStackRow>,
@@ -122,8 +126,8 @@ impl State {
             && self.has(Feature::LifecycleDeployments)
     }
 
-    /// Returns whether the leader must propose another revision to continue suspending the stack,
-    /// because the previous revision has settled.
+    /// Suspending a stack takes several revisions, applied one after another. Returns `true` if the
+    /// current revision is complete and the leader must propose the next.
     pub(crate) fn is_suspension_step_due(&self, stack: &Stack) -> bool {
         self.is_suspending(stack) && stack.settled()
     }
@@ -162,9 +166,11 @@ impl State {
         self.stack_names.get(namespace)?.get(name).copied()
     }
 
-    /// Returns whether `dependent` counts its dependency `required` as settled. Dependents are
-    /// notified over several log entries, so the answer can lag behind the actual state of
-    /// `required`.
+    /// Returns whether `dependent` currently believes that its dependency `required` is up to date
+    /// (settled).
+    ///
+    /// Notifying all dependents can take several log entries, so this belief can lag behind the
+    /// actual state of `required`.
     pub(crate) fn sees_as_settled(&self, required: ResourceId, dependent: ResourceId) -> bool {
         if let Some(span) = self.unsettling.get(&required) {
             return span.contains(dependent);
@@ -204,9 +210,10 @@ impl State {
         !self.instance(id).cascade_delete && self.wanted_unless_cascaded(id)
     }
 
-    /// Returns whether the instance should continue to exist. Unlike `wanted`, this stays `true` if
-    /// the instance is only due for deletion because a dependency is being replaced, since that
-    /// deletion can still be cancelled.
+    /// Like `wanted`, but ignores cascading deletes.
+    ///
+    /// An instance may be due for deletion only because a dependency is being replaced. That
+    /// deletion can still be cancelled, so this method returns `true` for such an instance.
     pub(crate) fn wanted_unless_cascaded(&self, id: InstanceId) -> bool {
         let row = &self.instance(id).row;
         row.is_current()
@@ -258,10 +265,11 @@ impl State {
         self.hosts.remove(&(host, id));
     }
 
-    /// Returns a host that has instances of the stack but no live engine.
+    /// Returns a host that holds some of the stack's instances but has no running engine to manage
+    /// them.
     ///
-    /// Returns `None` if the cluster has no live engines at all, which is normal between commands
-    /// in local mode.
+    /// Returns `None` if no engine is running on any host. That is normal with local state, where
+    /// engines run only during a CLI command.
     pub(crate) fn lost_host<'s>(&'s self, stack: &'s Stack) -> Option<&'s Text> {
         let mut engines = self.engines.values();
         engines.find(|engine| !engine.expired())?;
@@ -282,9 +290,11 @@ impl State {
         engines.any(|engine| !engine.expired() && engine.row.host == *host)
     }
 
-    /// Returns whether any unexpired engine supports the type, considering only engines on `host`
-    /// if given. Returns `true` until the first engine registers, so that stacks in a new cluster
-    /// are not reported as failed.
+    /// Returns whether an engine with an unexpired lease supports the type. If `host` is given, the
+    /// engine must run on that host.
+    ///
+    /// Always `true` before the first engine has registered. Otherwise, stacks in a new cluster
+    /// would be reported as failed.
     pub(crate) fn reachable(&self, type_name: &str, host: Option<&str>) -> bool {
         self.has_engine(type_name, host, |lease| lease != LeaseState::Expired)
     }

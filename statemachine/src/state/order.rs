@@ -32,8 +32,8 @@ impl StackRow {
 }
 
 impl OrderIndex {
-    /// Builds the index for `steps`. No step has pending work yet: the convergence rules call
-    /// `set_pending` as they evaluate each resource.
+    /// Builds the index for the `steps` of a plan. Every step starts out with no pending work. That
+    /// work is added later, through `set_pending`, as each resource is evaluated.
     pub(crate) fn new(steps: &[PlannedStep]) -> OrderIndex {
         let mut index = OrderIndex::default();
         index.steps.resize_with(steps.len(), Default::default);
@@ -63,8 +63,10 @@ impl OrderIndex {
         self.steps[*awaited].pending.first().copied()
     }
 
-    /// Adds `work` to the unfinished work of plan step `step`, or removes it. Returns the later
-    /// steps that became blocked or unblocked as a result.
+    /// Records whether `work`, which belongs to step `step` of the plan, is still unfinished.
+    ///
+    /// Later steps may wait for this step to finish. Returns those that became blocked or
+    /// unblocked.
     pub(crate) fn set_pending(&mut self, step: usize, work: Work, is_pending: bool) -> Vec<usize> {
         let pending = &mut self.steps[step].pending;
         let has_flipped = match is_pending {

@@ -1,7 +1,7 @@
 //! An index from `(type, host, physical id)` to the instances that have that id.
 //!
-//! Several instances can have the same id if they record an `IdScope` (the location and account
-//! within which the id is unique). At most one of them may lack a scope. This module does not
+//! A physical id may be unique only within a location and account, its `IdScope`. Several instances
+//! can therefore have the same id, but at most one of them may lack a scope. This module does not
 //! resolve conflicts between instances.
 
 use crate::command::IdScope;
@@ -11,9 +11,11 @@ use crate::row::{ID_SUFFIX_SEPARATOR, is_plugin_type};
 use crate::state::{DenseMap, State};
 use std::collections::BTreeSet;
 
-/// Returns the part of a physical id that is shown to users, which omits the disambiguating suffix.
-/// Only provider plugin types have such a suffix. An empty result means that the object has no id
-/// of its own and is identified only by its instance.
+/// Returns a physical id as shown to users.
+///
+/// For provider plugin types, Anneal may append a suffix to make the id unique, and this function
+/// strips that suffix. The result is empty if the plugin gave the object no id, so that only its
+/// instance identifies the object.
 pub(crate) fn display_id<'id>(type_name: &str, physical_id: &'id str) -> &'id str {
     let parts = physical_id
         .split_once(ID_SUFFIX_SEPARATOR)
@@ -46,8 +48,8 @@ pub(crate) struct PhysicalIdIndex {
     scoped: BTreeSet<(IdKey, IdScope, InstanceId)>,
 }
 
-/// Returns the index key for `physical_id` without its disambiguating suffix. Returns `None` if the
-/// id has no suffix, or consists only of a suffix.
+/// Returns the index key for the provider's part of `physical_id`, without the suffix that Anneal
+/// adds to make ids unique. Returns `None` if the id has no suffix, or consists only of a suffix.
 fn display_id_key(type_name: &str, physical_id: &str) -> Option<IdKey> {
     let display = display_id(type_name, physical_id);
     let has_suffix = !display.is_empty() && display.len() < physical_id.len();

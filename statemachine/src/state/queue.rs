@@ -8,8 +8,9 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 #[derive(Clone, Debug)]
 pub(crate) struct Stage {
     pub(crate) row: StageRow,
-    /// The resource changes not yet applied, grouped by the database row that stores them. The key
-    /// is the position, within the whole staged change, at which the row originally started.
+    /// The resource changes not yet applied, grouped by the database row that stores them. Each key
+    /// is the position of the row's first item within the whole change, and stays the same as items
+    /// are removed.
     rows: BTreeMap<u32, RemainingItems>,
     /// Maps each resource name to the position of its item in this staged change.
     pub(crate) names: DenseMap<Text, u32>,
@@ -18,13 +19,13 @@ pub(crate) struct Stage {
     sets: u64,
     /// Names of the remaining items that are protected.
     pub(crate) protected: BTreeSet<Text>,
-    /// How the parts received so far compare with the stack. This is not persisted, and is
-    /// recomputed after a restart.
+    /// The cached effect of the parts received so far on the stack's resource counts and protected
+    /// resources. Not persisted, and recomputed after a restart.
     pub(crate) comparison: Option<ChangeComparison>,
 }
 
-/// The resource changes in one stored row of a staged change that have not been applied yet. They
-/// are applied and removed from the front.
+/// The unapplied items of one part of a large change. Each part is stored as one row, and its items
+/// are applied from front to back.
 #[derive(Clone, Debug)]
 struct RemainingItems {
     /// The position of `items[0]` within the whole staged change.
@@ -62,9 +63,10 @@ impl Stage {
         (self.sets, self.names.len() as u64 - self.sets)
     }
 
-    /// Adds the resource counts of a newly staged part to `comparison`. If the earlier parts'
-    /// result is missing or used another revision, `comparison` becomes `None` and is recomputed at
-    /// commit.
+    /// Adds the resource counts of a newly received part to the running total in `comparison`.
+    ///
+    /// The total may be missing, or may have been computed against another revision of the stack.
+    /// `comparison` then becomes `None`, and the commit recomputes it from all parts.
     pub(crate) fn add_comparison(&mut self, part: ChangeComparison) {
         self.comparison = match self.comparison.take() {
             None if self.row.parts == 1 => Some(part),
@@ -98,8 +100,9 @@ impl Stage {
         self.rows.is_empty()
     }
 
-    /// Adds one stored batch of resource changes, which starts at position `first` of the staged
-    /// change. Skips the items before `row.done`, which have already been processed.
+    /// Adds the resource changes of one database row. `first` is the position of `items[0]` within
+    /// the whole staged change. Items before position `row.done` have already been processed and
+    /// are skipped.
     pub(crate) fn add(&mut self, first: u32, items: Box<[StagedRow]>) {
         let mut items = VecDeque::from(items.into_vec());
         let done = self.row.done.saturating_sub(first).min(items.len() as u32);
@@ -118,8 +121,10 @@ impl Stage {
         self.rows.insert(first, RemainingItems { from, items });
     }
 
-    /// Removes and returns the next resource change. Several changes are stored per database row.
-    /// If this was the last change of its row, also returns the key of that row.
+    /// Removes and returns the next resource change.
+    ///
+    /// Each database row stores several changes. When a row's last change is removed, the second
+    /// value is that row's key.
     pub(crate) fn take(&mut self) -> Option<(StagedRow, Option<u32>)> {
         let mut row = self.rows.first_entry()?;
         let remaining = row.get_mut();

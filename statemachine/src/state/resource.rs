@@ -29,8 +29,8 @@ pub(crate) struct ResourceActivity {
     /// instance)`.
     deposed: Vec<(u64, InstanceId)>,
     pub(crate) retry_state: Option<Box<RetryState>>,
-    /// Whether the resource's create or update is listed for the dispatcher as ready, as scheduled
-    /// for later, or not at all.
+    /// Records which of the stack's work lists holds this resource's create or update: the ready
+    /// list, the list of work scheduled for later, or neither.
     pub(crate) slot: Slot,
 }
 
@@ -68,19 +68,20 @@ pub(crate) enum Slot {
     /// The action is not in any work list.
     #[default]
     None,
-    /// The action can start now. The number is the index in `Stack::lanes` for the action's
+    /// The action can start now. The `u32` is an index into `Stack::lanes`, which groups actions by
     /// resource type and host.
     Ready(WorkKind, u32),
     /// The action is scheduled for later. Holds its start time, in milliseconds on the state
     /// machine's clock, and the index of its `Lane`.
     Later(WorkKind, u64, u32),
-    /// Like `Later`, for an action that is marked as failed but is still retried at increasing
+    /// Like `Later`, but the action has exhausted its attempts and is now retried at increasing
     /// intervals. Other work does not wait for such a retry.
     FailedRetry(WorkKind, u64, u32),
 }
 
 impl Slot {
-    /// Returns whether the action is expected to run soon, so that other work may wait for it.
+    /// Returns whether other work should wait for this action. `false` if the action is not
+    /// scheduled, or has exhausted its attempts.
     pub(crate) fn is_awaited(self) -> bool {
         !matches!(self, Slot::None | Slot::FailedRetry(..))
     }

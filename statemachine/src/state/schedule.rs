@@ -6,8 +6,10 @@ use crate::state::Stack;
 use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds};
 
-/// If at most this many stacks have scheduled work that is due, `candidates` collects and sorts
-/// them. Otherwise it scans all stacks, which then reaches a due stack quickly.
+/// Selects how `candidates` finds the stacks whose scheduled work is due.
+///
+/// Up to this many due stacks are collected and sorted by id. With more, `candidates` scans all
+/// stacks in id order instead, because the scan soon finds a due stack.
 const MAX_SORTED_STACKS: usize = 256;
 
 #[derive(Clone, Debug, Default)]
@@ -20,8 +22,8 @@ pub(crate) struct Schedule {
     pub(crate) timed: BTreeSet<(u64, StackId)>,
 }
 
-/// Determines where a stack appears in the [`Schedule`]: whether the stack has ready work, and when
-/// its earliest scheduled work starts.
+/// The facts by which the [`Schedule`] indexes a stack: whether any work can start now, and the
+/// earliest start time of its scheduled work.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ScheduleKey {
     has_ready: bool,
@@ -56,9 +58,10 @@ impl Schedule {
         self.timed.extend(after.earliest_ms.map(|ms| (ms, id)));
     }
 
-    /// Narrows `stacks` down to those that may have work to start at `now_ms`, in id order. The
-    /// result includes every such stack in the range `within`, but may include others, so the
-    /// caller must check each stack.
+    /// Iterates in id order over the `stacks` that may have work to start at `now_ms`. Only ids in
+    /// the range `within` are considered.
+    ///
+    /// The result can contain false positives, so the caller must check each stack.
     pub(crate) fn candidates<'a>(
         &'a self,
         stacks: &'a BTreeSet<StackId>,

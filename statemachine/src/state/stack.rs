@@ -26,8 +26,9 @@ pub(crate) struct Stack {
     pub(crate) hooked: BTreeSet<ResourceId>,
     /// Number of obsolete instances.
     pub(crate) unwanted: u64,
-    /// Instances that are deleted without waiting for their dependents. Excludes instances whose
-    /// objects are left in place.
+    /// Instances that must be deleted before a new object can be created, and therefore do not wait
+    /// for their dependents. Excludes instances whose objects are never deleted, such as retained
+    /// objects.
     pub(crate) early_deletes: BTreeSet<InstanceId>,
     pub(crate) order: OrderIndex,
     /// Number of instances with an action in flight.
@@ -48,9 +49,11 @@ pub(crate) struct Stack {
     /// The number of resources that have become unsettled and have not yet notified all their
     /// dependents.
     pub(crate) unsettling: usize,
-    /// Resources that wait to settle until the stack has delivered all unsettle notifications.
-    /// Their dependencies have new instances, and recording those too early could create a cycle
-    /// between instances.
+    /// Resources that will be marked as up to date (settled) once the stack has delivered all
+    /// pending change notifications.
+    ///
+    /// Settling records a resource's links to the new instances of its dependencies. Doing that
+    /// earlier could create a dependency cycle between instances.
     pub(crate) deferred_settles: BTreeSet<ResourceId>,
     /// Number of the stack's instances on each host.
     pub(crate) hosts: BTreeMap<Text, u64>,
@@ -72,7 +75,8 @@ pub(crate) struct Lane {
     pub(crate) type_name: Text,
     pub(crate) host: Option<Text>,
     pub(crate) count: u64,
-    /// The part of `count` that consists of retries of actions already marked as failed.
+    /// How many of the `count` actions are retries of actions that have already exhausted their
+    /// attempts.
     pub(crate) failed: u64,
 }
 
@@ -118,16 +122,19 @@ impl Stack {
         }
     }
 
-    /// Returns whether the stack has queued changes or undelivered notifications.
+    /// Returns whether the stack has work that continues in later log entries: applying a queued
+    /// change, or notifying the dependents of changed resources.
     pub(crate) fn has_pending_changes(&self) -> bool {
         !self.row.queue.is_empty()
             || !self.row.unsettling.is_empty()
             || !self.row.settling.is_empty()
     }
 
-    /// Returns whether the objects of `resource` are to be left in place because the stack is being
-    /// abandoned. Abandoning proceeds in batches, so this is `false` until a batch has reached the
-    /// resource.
+    /// Returns whether `resource` is being abandoned: removed from the state with its objects left
+    /// in place.
+    ///
+    /// A stack is abandoned in batches, in name order. The result is `false` until a batch has
+    /// reached `resource`.
     pub(crate) fn abandons(&self, resource: &Text) -> bool {
         let newest_first = self.row.queue.iter().rev();
         let mut clears = newest_first.filter_map(|pending| match pending {
@@ -220,8 +227,8 @@ impl Stack {
         self.type_if_idle(lane)
     }
 
-    /// Returns the resource type of `lane` if the stack has no ready or scheduled work of that
-    /// type, neither in this lane nor in the lane of another host.
+    /// Returns the resource type of `lane` if the stack has no ready or scheduled work of that type
+    /// left. A lane holds the work for one type on one host, so all lanes of the type are checked.
     fn type_if_idle(&self, lane: u32) -> Option<Text> {
         let Lane {
             type_name, count, ..

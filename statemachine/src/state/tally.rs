@@ -54,7 +54,8 @@ impl DeclaredCounts {
 pub(crate) struct ChangeComparison {
     /// The stack and revision that the change was compared with, or `None` for a new stack.
     pub(crate) base: Option<(StackId, Revision)>,
-    /// Counts only the resources that the change sets or removes, as they were before the change.
+    /// The resource counts before the change. Only resources that the change sets or removes are
+    /// counted.
     pub(crate) before: DeclaredCounts,
     /// Counts only the resources that the change sets or removes, as they will be after the change.
     pub(crate) after: DeclaredCounts,

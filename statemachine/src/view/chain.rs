@@ -1,5 +1,7 @@
-//! Given an update that is ready, finds a chain of dependent updates to assign in the same batch.
-//! Includes only updates that the engine is likely to run rather than decline.
+//! Extends a ready update into a batch, in which each update depends on the previous update.
+//!
+//! The later updates are assigned before their inputs are final, so the engine may have to decline
+//! them. Updates that are likely to be declined are left out.
 
 use crate::StateMachine;
 use crate::id::ResourceId;
@@ -11,15 +13,15 @@ use crate::rules::probe::compute_target_fingerprint;
 use crate::state::State;
 use crate::view::{Work, WorkView};
 
-/// Maximum number of a resource's dependents to examine when choosing the next update of a chain.
+/// When extending a batch of updates, at most this many dependents of the last resource are
+/// considered as the next update.
 const MAX_CANDIDATES: usize = 8;
 
 impl StateMachine {
-    /// Returns a chain of updates that can be assigned in one chunk after the ready update of
-    /// `first`.
+    /// Returns further updates that one engine can run in the same batch as the update of `first`.
     ///
-    /// Each update depends on the previous update, so they could not run in parallel anyway. The
-    /// caller may take any prefix of the chain.
+    /// Each update depends on the previous update, so batching them loses no parallelism. The
+    /// caller may take any prefix of the sequence.
     pub fn updates_after(&self, first: ResourceId) -> impl Iterator<Item = WorkView> {
         let state = &self.state;
         let has_dependents = |id: &ResourceId| state.dependents_of(*id).next().is_some();
@@ -49,12 +51,12 @@ fn has_new_inputs(state: &State, id: ResourceId) -> bool {
     })
 }
 
-/// Returns whether the update of `id` may be appended to `chain`, and the engine is unlikely to
-/// decline the update.
+/// Returns whether the update of `id` may be appended to the batch `chain` and will probably run.
 ///
-/// The prediction depends on whether the inputs of `id` will change. `is_spreading` means that the
-/// chain's first resource has new inputs. Every update in the chain is then assumed to change its
-/// resource's attributes, but not its `get_resource` value.
+/// Whether the engine runs or declines the update depends on whether the earlier updates change its
+/// inputs, which this function has to guess. `is_spreading` is set if the inputs of the batch's
+/// first resource have changed. In that case, every update is expected to change its resource's
+/// attributes, but not its `get_resource` value.
 fn is_likely_to_run(
     state: &State,
     id: ResourceId,

@@ -19,14 +19,14 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// Appends a create without validating it. For any action but the first, the caller must have
-    /// checked that the create may join this chunk, as `creates_after` does.
+    /// Appends a create to the batch without validating it. Unless the batch is empty, the caller
+    /// must first check that the create may be added, for example with `creates_after`.
     pub fn add_create(&mut self, resource: ResourceId) {
         self.creates.insert(resource);
     }
 
-    /// Appends a delete. Unless the chunk is empty, the delete must be allowed to follow the
-    /// earlier actions.
+    /// Appends a delete to the batch without validating it. Unless the batch is empty, the caller
+    /// must first check that the delete may be added, for example with `deletes_after`.
     pub fn add_delete(&mut self, instance: InstanceId) {
         self.deletes.insert(instance);
     }
@@ -50,9 +50,9 @@ impl Chunk {
 
     pub(crate) fn accepts_create(&self, state: &State, resource: ResourceId) -> bool {
         let mut required = state.resource(resource).row.requires.iter();
-        // Keep `check_chunk_follower` first. This method is called once per dependency of
-        // `resource`, and the later checks scan all dependencies. The first check rejects most
-        // calls in constant time, which avoids a quadratic total.
+        // The order of these checks matters for speed. This method runs once per dependency of
+        // `resource`, and the later checks scan all dependencies, which would take quadratic time.
+        // `check_chunk_follower` goes first because it rejects most calls in constant time.
         check_chunk_follower(state, resource, &self.creates).is_ok()
             && !has_pending_hooks(state, resource)
             && !required.any(|id| self.creates.contains(id) && has_pending_hooks(state, *id))
@@ -74,21 +74,21 @@ impl Chunk {
 
 /// Returns whether a resource has `deletion_policy: retain`.
 ///
-/// Its instance must not be batched with the deletes of its dependents, because the engine would
-/// delete the object. Instead, the instance is removed from the state once the dependents are gone.
+/// Such a resource must never join a batch of deletes, because the engine would delete its object.
+/// Its instance is instead removed from the state once its dependents are gone.
 pub(crate) fn is_retained(state: &State, id: ResourceId) -> bool {
     let policy = state.resource(id).policy();
     policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain)
 }
 
-/// Returns whether a resource has hooks that have not been cleared. Such a resource is not batched,
-/// because pausing at a hook would block the rest of its chunk.
+/// Returns whether a resource has hooks (breakpoints) that an operator has yet to clear. Such a
+/// resource is never batched, because pausing at a hook would block the rest of the batch.
 fn has_pending_hooks(state: &State, id: ResourceId) -> bool {
     state.resource(id).row.hooks.is_some()
 }
 
-/// Checks whether resource `id` may be created in the same chunk as `creates`, without waiting for
-/// those dependencies to settle first.
+/// Checks whether the create of resource `id` may be appended to a batch that contains `creates`.
+/// One engine runs the batch in order, so dependencies in `creates` need not exist yet.
 ///
 /// Only resources without instances qualify. For updates, see [`crate::rules::chain`].
 pub(crate) fn check_chunk_follower(
@@ -103,8 +103,9 @@ pub(crate) fn check_chunk_follower(
     if !resource.traits().is_chunkable() {
         return Err(ChunkRejection::CannotProbe);
     }
-    // Every unsettled dependency must be in the chunk. Compare the counts first, to avoid
-    // rescanning a long dependency list each time the chunk grows.
+    // Every dependency that is not up to date must be in the batch. That is impossible if they
+    // outnumber the batch. This cheap test avoids scanning a long dependency list each time the
+    // batch grows.
     if resource.unsettled as usize > creates.len() {
         return Err(ChunkRejection::Dependency);
     }

@@ -25,8 +25,9 @@ pub struct AssignmentView {
     /// The resource's name.
     pub name: Text,
     pub instance: InstanceId,
-    /// The instance id with which the provider tags the object as its owner. For a stray object
-    /// found through a late report, this is the instance that created the object.
+    /// The instance id in the object's ownership tag. Normally the id of the assigned instance. If
+    /// that instance only tracks a stray object, this is the id of the instance that created the
+    /// object.
     pub origin: InstanceId,
     /// The fencing token.
     pub token: Token,
@@ -39,7 +40,8 @@ pub struct AssignmentView {
     pub known_definition: Digest,
     /// For a probe, the action whose result was lost.
     pub lost_action: Option<Action>,
-    /// The last part of the idempotency key, which is `(instance, action, key)`.
+    /// A number that stays the same across retries of one change. Together with the instance and
+    /// the action, this number forms the provider call's idempotency key.
     pub key: u64,
     /// The target fingerprint, if known.
     pub target_fingerprint: Option<Digest>,
@@ -58,17 +60,17 @@ pub struct AssignmentView {
     pub revoked: bool,
     /// Set if a user has asked to cancel running actions.
     pub cancel: bool,
-    /// Set if the desired state has changed. If the action is already running, it is aborted only
-    /// when that is harmless.
+    /// Set if the resource's desired state has changed since this action was assigned. The engine
+    /// aborts a running action only if that is safe.
     pub superseded: bool,
 }
 
 impl AssignmentView {
-    /// Returns whether the action is an update that is queued behind other updates in a chunk.
+    /// Returns whether the action is an update that is queued behind other updates in a batch.
     ///
-    /// Such an update was assigned before its inputs were final. The engine must decline it if the
-    /// actual inputs do not produce the target fingerprint, or if the instance is already up to
-    /// date.
+    /// The earlier updates may still change this update's inputs. The engine must therefore check
+    /// the inputs just before running it. The engine declines the update if they do not match
+    /// `target_fingerprint`, or if the instance is already up to date.
     pub fn is_update_follower(&self) -> bool {
         self.action == Action::Update && self.chunk.is_some_and(|(_, position)| position > 0)
     }
@@ -167,8 +169,9 @@ impl StateMachine {
             observed: row.observed,
             revoked: superseded || blocker.is_some() || is_outdated_follower(state, id),
             cancel: row.traits.cancellable && stack.row.cancelling,
-            // Never abort a delete. Deletion is irreversible once started, so aborting would only
-            // lead to a probe and another delete.
+            // The engine may abort a superseded action, so never report a delete as superseded. A
+            // started deletion cannot be undone, and aborting would only cause a probe and a second
+            // delete.
             superseded: superseded && flight.action != Action::Delete,
         })
     }

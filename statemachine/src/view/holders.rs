@@ -31,9 +31,11 @@ impl StateMachine {
         Some(&self.state.stack(stack).row.namespace)
     }
 
-    /// Returns the other instances that would refer to the same object if `instance` had
-    /// `physical_id` in `scope`. They have the same type, host and id, and an overlapping scope. An
-    /// instance with no recorded scope is returned first.
+    /// Returns the instances that would conflict with `instance` if it were given `physical_id` in
+    /// `scope` (a location and account).
+    ///
+    /// Those instances have the same type, host and id, and an overlapping scope. An instance with
+    /// no recorded scope is returned first.
     pub fn other_holders(
         &self,
         instance: InstanceId,
@@ -52,8 +54,9 @@ impl StateMachine {
         let state = &self.state;
         let row = &state.instances.get(&instance)?.row;
         let physical_id = row.physical_id.as_ref()?;
-        // If a replacement reports the same id and location as the instance it replaced, both refer
-        // to the same object, even if the account has changed.
+        // Also consider the other instances of the same resource, ignoring their account. If a
+        // replacement has the same id and location as the old instance, both refer to the same
+        // object, even if the account has changed.
         let same_resource = state.instances_of(row.resource).filter(|other| {
             let other_row = &state.instance(*other).row;
             *other != instance

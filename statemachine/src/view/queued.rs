@@ -12,8 +12,8 @@ use crate::row::Action;
 use crate::view::{Phase, PhaseCounts};
 
 impl StateMachine {
-    /// If the instance's action is assigned but still queued behind an earlier action of the same
-    /// chunk, returns a wait reason that names the earlier action's resource.
+    /// An engine runs a batch of assigned actions one at a time. If the instance's action is still
+    /// waiting for its turn, returns a wait reason that names the resource ahead of it.
     pub fn queued_behind(&self, id: InstanceId) -> Option<WaitReason> {
         let state = &self.state;
         let row = &state.instances.get(&id)?.row;

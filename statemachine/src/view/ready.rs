@@ -36,7 +36,8 @@ pub struct WorkView {
     pub not_before_ms: u64,
     /// Timeout for the provider call, in milliseconds. `None` uses the dispatcher's default.
     pub timeout_ms: Option<u64>,
-    /// Whether the work may be part of a chunk.
+    /// Whether the work may be batched with other actions into a chunk, which one engine runs in
+    /// order.
     pub chunkable: bool,
 }
 
@@ -61,9 +62,10 @@ impl StateMachine {
         active.filter(move |id| self.is_ready(*id, now_ms))
     }
 
-    /// Like [`Self::ready_stacks`], but skips stacks that have no work of type `type_name`. In a
-    /// returned stack, the work of that type may be scheduled for later while only other work is
-    /// ready.
+    /// Like [`Self::ready_stacks`], but skips stacks that have no work of type `type_name`.
+    ///
+    /// The work of that type is not necessarily ready. A stack is also returned if that work is
+    /// scheduled for later and other work is ready.
     pub fn ready_stacks_with(
         &self,
         type_name: &str,
@@ -87,8 +89,8 @@ impl StateMachine {
         let due = self
             .next_scheduled_ms(stack)
             .is_some_and(|start_ms| start_ms <= now_ms);
-        // Checking the first ready item is enough. A paused cluster runs only probes, and probes
-        // sort before all other work.
+        // `may_start` rejects work only in a paused cluster, where nothing but probes may run.
+        // Probes sort first, so checking the first item is enough.
         let ready = stack.ready.keys().next();
         let ready = ready.is_some_and(|work| self.may_start(*work));
         stack.blocker().is_none() && (due || ready)
@@ -190,8 +192,9 @@ impl StateMachine {
             Readiness::Blocked(_) | Readiness::Idle => return None,
         };
         let mut view = self.work_view(work, action, target, not_before_ms);
-        // Do not batch a delete that is waiting for a signal. Its next call usually just continues
-        // the wait, and the engine would then decline all later deletes in the chunk.
+        // Do not batch a delete that is waiting for a signal. The next provider call usually
+        // reports that the wait continues, and the engine would then have to decline the rest of
+        // the batch.
         view.chunkable &= !matches!(work, Work::Delete(id) if delete_wait(state, id).is_some());
         Some(view)
     }
@@ -255,9 +258,11 @@ impl StateMachine {
         }
     }
 
-    /// Returns the dependents of `resource` that can join the chunk because all of their unsettled
-    /// dependencies are already in it. Call this after each addition to build the chunk in
-    /// dependency order.
+    /// Returns the dependents of `resource` whose creates can now be appended to the batch `chunk`.
+    /// A dependent qualifies if each of its dependencies is either up to date or already in the
+    /// batch.
+    ///
+    /// Call this method after each addition to build the batch in dependency order.
     pub fn creates_after(&self, chunk: &Chunk, resource: ResourceId) -> Vec<WorkView> {
         let can_join =
             |id: &ResourceId| !chunk.has_create(*id) && chunk.accepts_create(&self.state, *id);
@@ -270,8 +275,9 @@ impl StateMachine {
             .collect()
     }
 
-    /// Returns the dependencies of `instance` whose deletes can now be appended to `chunk`. A
-    /// dependency qualifies once the chunk deletes all its dependents.
+    /// Returns the dependencies of `instance` whose deletes can now be appended to the batch
+    /// `chunk`. Dependents must be deleted first, so a dependency qualifies once all its dependents
+    /// are in the batch.
     pub fn deletes_after(&self, chunk: &Chunk, instance: InstanceId) -> Vec<WorkView> {
         let Some(dependent) = self.state.instances.get(&instance) else {
             return Vec::new();
@@ -309,8 +315,8 @@ impl StateMachine {
 
     /// Returns the instances that are waiting for a signal or a timeout.
     pub fn waiting_instances(&self) -> impl Iterator<Item = InstanceId> {
-        // `signal_waiters` can list an instance once per signal source. Every instance listens to
-        // its own signals, so those entries yield each instance exactly once.
+        // `signal_waiters` holds `(source, waiter)` pairs, and a waiter can have several sources.
+        // Every waiter is also its own source, so selecting those pairs yields each waiter once.
         let waiters = self.state.signal_waiters.iter();
         waiters.filter_map(|(source, waiter)| (source == waiter).then_some(*waiter))
     }

@@ -63,8 +63,8 @@ pub(crate) fn action_start(state: &State, id: InstanceId, now: Stamp) -> Option<
     let comes_later = assignment.chunk.is_some_and(|(_, position)| position > 0);
     match assignment.action {
         Action::Probe => None,
-        // A later delete in a chunk starts when the earlier deletes end. That time is unknown,
-        // because the deleted instances have been removed from the state.
+        // This delete is not the first of its batch, so it starts when the preceding deletes
+        // finish. That time is not available, because deleted instances are removed from the state.
         Action::Delete if comes_later => None,
         _ if !comes_later => Some(first),
         _ => {

@@ -42,8 +42,8 @@ pub struct StackView<'s> {
 #[derive(Clone, Copy, Debug)]
 pub struct RevisionView<'s> {
     pub revision: Revision,
-    /// The stack-level state as it was before this revision. The previous state of each resource is
-    /// in an `Undo` row, except for the first revision, which has no such rows.
+    /// The stack's settings before this revision. The previous states of individual resources are
+    /// stored separately, in `Undo` rows. The first revision has no `Undo` rows.
     pub row: &'s RevisionRow,
 }
 
@@ -130,9 +130,11 @@ impl StateMachine {
         holder.is_some()
     }
 
-    /// Returns the instances that own an object with `physical_id`. An exact match always counts. A
-    /// match that ignores the instance's id suffix counts only within `realm`, such as a region.
-    /// Ignores instances that are bound to a host or have an `IdScope`.
+    /// Returns the instances that own an object with `physical_id`.
+    ///
+    /// Anneal may append a suffix to an id to make it unique. An instance whose id matches only
+    /// without that suffix must also be in `realm`, such as a region. Instances that are bound to a
+    /// host or have an `IdScope` are ignored.
     pub fn holders(&self, type_name: &str, realm: u32, physical_id: &str) -> Vec<InstanceId> {
         let state = &self.state;
         let exact = state.physical_ids.holder(type_name, None, physical_id);
@@ -161,8 +163,10 @@ impl StateMachine {
         names.map(|(_, id)| *id)
     }
 
-    /// Returns the namespace's stacks that cannot be looked up by name. Such a stack was deleted,
-    /// then recreated internally to delete an object that a late report revealed.
+    /// Returns the namespace's stacks that cannot be looked up by name.
+    ///
+    /// An engine can report an object after its stack was deleted. The stack is then recreated
+    /// without its name, only to delete that object.
     pub fn nameless_stacks<'s>(&'s self, namespace: &'s str) -> impl Iterator<Item = StackId> + 's {
         let stacks = self.state.stacks.iter();
         stacks

@@ -13,8 +13,8 @@ pub(super) struct Pattern {
     pub(super) code: &'static str,
     /// Literal text with placeholders: `{name}` for a string and `{#name}` for a number.
     pub(super) form: &'static str,
-    /// Whether engines and providers produce text in this format on purpose, so that their text is
-    /// meant to be decoded as this message.
+    /// Whether engines and providers deliberately send text in this format. If so, their text must
+    /// be decoded as this message instead of being treated as free-form text.
     pub(super) is_reported: bool,
 }
 

@@ -14,8 +14,8 @@ use crate::level::Feature;
 use crate::state::State;
 use std::ops::Bound::Included;
 
-/// Appended to the name of a nested template or group to name its gate: the placeholder resource
-/// that all resources inside depend on.
+/// The name suffix of a gate, as in `web//hooks`. A gate is a placeholder resource that carries
+/// hooks for a group or nested template. All resources inside depend on the gate.
 const GATE_SUFFIX: &str = "//hooks";
 
 /// Returns the hook at which the resource or composite `name` is waiting, and the resource that the
@@ -60,8 +60,8 @@ pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<
 /// Returns whether the resource is inside a nested template or group whose `pre-update` hook has
 /// not been cleared.
 ///
-/// Declared resources wait for the hook by depending on the `//hooks` placeholder. A removed
-/// resource has no such dependency, so its deletion needs this check.
+/// This check is needed only to delay the deletion of removed resources. Declared resources wait
+/// anyway, because they depend on the `//hooks` placeholder resource that carries the hook.
 pub(crate) fn awaits_enclosing_update(state: &State, id: ResourceId) -> bool {
     let row = &state.resource(id).row;
     if state.stack(row.stack).hooked.is_empty() {

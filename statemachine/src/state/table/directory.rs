@@ -1,5 +1,7 @@
-//! A two-level map from page numbers to pages. A binary search finds the *segment* that covers a
-//! range of page numbers, and the page is then found by its offset in that segment.
+//! A two-level map from page numbers to pages.
+//!
+//! Pages are grouped into *segments* of consecutive page numbers. A lookup finds the segment by
+//! binary search, and then indexes into the segment.
 
 /// The number of consecutive page numbers that one `Segment` covers. A table with a million ids
 /// needs about five segments.

@@ -48,14 +48,15 @@ pub(crate) enum InjectedBug {
     /// A single probe that finds no object is treated as conclusive, even while a lost call may
     /// still take effect.
     SingleProbeConfirmsAbsence,
-    /// A create may start while the state of its dependency is unknown.
+    /// An instance's create may start before its dependency is known to exist.
     RequiredMayBeUnknown,
     /// The leader adds no margin for clock drift before expiring a lease.
     NoMargin,
-    /// A delayed command to expire an engine's old registration ends its current registration
-    /// instead of being ignored.
+    /// An expiry command does not check which registration of the engine it was meant for. A
+    /// delayed command can then expire an engine that has since registered again.
     ExpiryOfAnyIncarnation,
-    /// A new registration leaves the previous incarnation's assignments active.
+    /// When an engine registers again, the work assigned under its previous registration stays
+    /// active instead of being marked as lost.
     RegistrationKeepsAssignments,
     /// A report is applied regardless of its fencing token.
     LateReportCounts,

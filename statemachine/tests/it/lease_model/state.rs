@@ -42,8 +42,8 @@ pub(crate) enum Observed {
 pub(crate) struct Row {
     pub(crate) observed: Observed,
     pub(crate) id_known: bool,
-    /// Whether a first probe has found no object. Absence is certain only if a second probe agrees
-    /// after `late_effect_ticks` has reached zero.
+    /// Whether a probe has already found no object. An aborted call could still create the object,
+    /// so absence is certain only after `late_effect_ticks` reaches zero and a second probe agrees.
     pub(crate) seen_absent: bool,
     /// Remaining ticks during which a lost call may still take effect.
     pub(crate) late_effect_ticks: u8,
@@ -66,8 +66,8 @@ impl Row {
 pub(crate) struct Registration {
     pub(crate) incarnation: Index,
     pub(crate) live: bool,
-    /// Whether this registration came from the request that the engine is waiting on, rather than
-    /// from an earlier request that the engine has given up on.
+    /// Whether this registration resulted from the engine's latest request. `false` if it resulted
+    /// from an earlier request that the engine has stopped waiting for.
     pub(crate) awaited: bool,
 }
 
@@ -101,8 +101,9 @@ pub(crate) struct Call {
 pub(crate) struct Engine {
     /// The engine's current incarnation, or 0 while unregistered.
     pub(crate) incarnation: Index,
-    /// Whether the engine is waiting for a registration to complete. Only an incarnation above
-    /// `floor` counts as the response. Lower numbers belong to earlier registrations.
+    /// Whether the engine is waiting for its registration to be committed. The wait ends when the
+    /// engine sees an incarnation (registration number) above `floor`. Other numbers belong to
+    /// earlier registrations.
     pub(crate) registering: bool,
     pub(crate) floor: Index,
     /// Remaining lease ticks, on the engine's clock.
@@ -131,8 +132,10 @@ pub(crate) enum Leadership {
     Second,
 }
 
-/// A proposal that has not been committed yet. Assignments and reports need no variant, because
-/// they are validated when applied, so the model can propose and apply them in a single step.
+/// A command that has been proposed but not committed yet.
+///
+/// Assignments and reports never appear here. The state machine validates them when they are
+/// applied, so the model proposes and applies them in a single step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, PartialOrd, Ord)]
 pub(crate) enum Proposal {
     Expire {
@@ -142,8 +145,8 @@ pub(crate) enum Proposal {
     Register {
         engine: usize,
         awaited: bool,
-        /// The incarnation that this registration expects to replace, according to the engine's
-        /// replica.
+        /// The engine's previous registration (incarnation), as seen in the engine's possibly stale
+        /// replica. The new registration expects to replace that registration.
         after: Index,
     },
 }
@@ -192,8 +195,8 @@ pub(crate) enum Violation {
     CreatedOverUnknown,
 }
 
-/// Flags for rare situations that occurred on the path to this state. A model run must reach them
-/// to show that it has exercised the protocol's fault handling.
+/// Records which rare situations occurred on the way to this state. The test requires these
+/// situations to be reachable, which shows that the model exercises the protocol's fault handling.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct Reached {
     pub(crate) late_effect: bool,
@@ -302,8 +305,9 @@ impl State {
             if !engine.registering {
                 engine.floor = 0;
             }
-            // Drop an in-transit heartbeat response whose lease would end no later than the current
-            // lease. Both run down at the same rate, so the response can never become useful.
+            // Drop a heartbeat response in transit if it would not extend the engine's lease. The
+            // lease that it grants and the current lease expire at the same rate, so the response
+            // cannot become useful later.
             let (lease, exact) = (engine.lease, params.computes_lease_correctly());
             engine.beat = engine.beat.filter(|beat| {
                 !exact || (beat.age + beat.quorum_age).saturating_add(lease) < LEASE_TICKS
@@ -329,7 +333,8 @@ impl State {
             !params.provider_fences || late_call.token >= fence[late_call.instance]
         });
         let rows = self.rows;
-        // A late report without a physical id can never change the state.
+        // Drop reports that cannot affect the state. If a report's fencing token is stale, only its
+        // physical id matters, so a stale report without an id can go.
         self.reports.retain(|report| {
             let row = &rows[report.instance];
             let counts = row

@@ -17,8 +17,9 @@ pub(crate) enum Step {
     },
     /// An engine sends a heartbeat and the leader accepts it.
     ///
-    /// Delivery is immediate. A delayed heartbeat would only shorten the engine's lease relative to
-    /// the leader's timeout, so immediate delivery is the worst case.
+    /// The model delivers the heartbeat immediately, which is the worst case for safety. A delay
+    /// would start the leader's timeout later, so the engine's lease would end even earlier in
+    /// comparison.
     Heartbeat {
         leader: usize,
         engine: usize,
