@@ -206,7 +206,8 @@ pub(crate) async fn show(call: Call) -> ApiResult {
                 non_empty_or(&found_resource.declared_type, &found_resource.r#type).to_owned()
             }),
     };
-    // Report the current properties, because historical values are not stored.
+    // Anneal does not store the properties that a resource had at the time of an event, so return
+    // its current properties.
     let properties =
         resource.map(|found_resource| serde_json::from_str(&found_resource.properties_json));
     let properties = properties.and_then(Result::ok).unwrap_or_else(|| json!({}));

@@ -33,9 +33,10 @@ impl HeatState {
     }
 }
 
-/// How long the creation of a stack without objects is reported as in progress. Such a stack is
-/// complete as soon as it exists, but Heat always reports `CREATE_IN_PROGRESS` first, and a client
-/// that waits for that status would wait forever.
+/// How long a new stack without objects pretends to be `CREATE_IN_PROGRESS`.
+///
+/// Anneal completes such a stack instantly. Heat always reports `CREATE_IN_PROGRESS` first, and a
+/// client that waits for that status would otherwise wait forever.
 const EMPTY_CREATE_DURATION: Duration = Duration::from_secs(1);
 
 fn is_recent_empty_create(stack: &v1::Stack, now: SystemTime) -> bool {

@@ -187,8 +187,8 @@ fn nested_stack_name(parent: &str, local_name: &str, path: &str) -> String {
         return name;
     };
     let begin: String = name.chars().take(2).collect();
-    // The name is `excess + 1` characters too long. Skip that many, plus the two characters in
-    // `begin`, plus another to make room for the dash.
+    // Start the tail at `excess + 4`: skip the 2 characters already in `begin`, the `excess + 1`
+    // characters by which the name is too long, and 1 more to make room for the dash.
     let end: String = name.chars().skip(excess + 4).collect();
     format!("{begin}-{end}")
 }
@@ -308,8 +308,8 @@ impl Call {
 
     /// Finds the nested stack under `root` with the id `nested_id`.
     ///
-    /// A group gets a new id when it is replaced. Its original id also matches, because the links
-    /// in events and exports always use that id.
+    /// Replacing a resource group gives its nested stack a new id. Events and exports keep linking
+    /// to the first id, so that id is accepted too.
     pub(crate) async fn find_nested_by_id(
         &self,
         root: HeatStack,

@@ -69,7 +69,8 @@ impl Call {
     ///
     /// Returns an error if the value is neither a number nor a boolean.
     pub(crate) fn nested_depth(&self) -> Result<usize, ApiError> {
-        // Heat treats a true value as "all levels".
+        // Heat also accepts a boolean for `nested_depth`, where `true` means all levels. `1` and
+        // `0` are read as numbers.
         match self
             .query("nested_depth")
             .and_then(|text| parse_bool(text).filter(|_| text.len() > 1))
@@ -204,9 +205,9 @@ async fn fetch_resource(
         desired: false,
     };
     let found = match call.member.resources().show(request).await {
-        // For an ordinary resource, this reply has all the data. For a nested stack, the reply
-        // lacks the declared type and the combined state of the nested resources. The code below
-        // gets those by listing the parent stack.
+        // The reply is complete for an ordinary resource. For a nested stack, the declared type and
+        // the overall status are missing, so continue below and take both from the parent's
+        // resource list.
         Ok(resource) if resource.get_ref().r#type != NESTED_TYPE => {
             return Ok(resource.into_inner());
         }
@@ -262,8 +263,10 @@ async fn resolve_resource_path(call: &Call, stack: &HeatStack) -> Result<String,
     found.map(|resource| resource.name).ok_or(missing)
 }
 
-/// Type of the helper resource that represents a whole nested stack in the cluster's flattened
-/// resource graph. The helper exists only if the template refers to the nested stack.
+/// Type of the placeholder resource for a nested stack.
+///
+/// The cluster merges a nested stack's resources into the root stack. The placeholder is added only
+/// if the template references the nested stack itself.
 const NESTED_TYPE: &str = "Anneal::Nested";
 
 /// Handles `PATCH /stacks/{stack}/{id}/resources/{resource}`, which marks a resource as unhealthy

@@ -69,17 +69,19 @@ pub(crate) async fn signal(call: Call) -> ApiResult {
         _ => status.into(),
     })?;
     if hook.is_none() && is_suspended_policy(&call, &stack).await? {
-        // A scaling policy in a suspended stack rejects signals. The signal was still sent to the
-        // cluster above, because that produces the event that Heat records for a rejected signal.
+        // Like Heat, reject a signal to a scaling policy while the stack is suspended. Heat also
+        // records an event for the rejection. Sending the signal above, before this check, produces
+        // that event.
         let text = "Signal resource during SUSPEND is not supported. Resume the stack first.";
         return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
     }
     empty_response(StatusCode::OK)
 }
 
-/// Returns whether a signal must be reported as rejected, because its target is a scaling policy in
-/// a suspended stack. `stack` was read before the signal was sent. The stack is read again, and
-/// must still be suspended.
+/// Returns whether the signal that was just sent went to a scaling policy in a suspended stack.
+/// Such a signal is rejected.
+///
+/// The stack must be suspended both before the signal, as seen in `stack`, and now.
 async fn is_suspended_policy(call: &Call, stack: &HeatStack) -> Result<bool, ApiError> {
     let is_suspended = |stack: &HeatStack| stack.state.action == "SUSPEND";
     Ok(is_suspended(stack)

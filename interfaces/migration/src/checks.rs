@@ -7,9 +7,9 @@ use crate::export::{entries, is_nested_stack, physical_id, type_name};
 
 /// The type of the helper resources that represent nested stacks in Anneal.
 pub(crate) const NESTED_TYPE: &str = "Anneal::Nested";
-/// Resource types that may be created again during a migration to Anneal. Any other planned create
-/// blocks the migration. These types are harmless, because creating them writes no external object
-/// and waits for no new signal.
+/// Resource types that Anneal may recreate instead of adopting them from Heat. Creating these types
+/// changes no external object and waits for no new signal. A planned create of any other type
+/// blocks the migration.
 const RECREATED: [&str; 2] = [
     "OS::Heat::SwiftSignal",
     "OS::Heat::UpdateWaitConditionHandle",
@@ -153,8 +153,9 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
         wanted.map(|(path, _)| path).collect::<Vec<_>>().join(", ")
     };
     let agents = paths(|it| {
-        // Heat's exports show a server's agent as `os-collect-config` metadata, but Anneal's
-        // exports do not. Software deployments need an agent, so count them too.
+        // Find the resources that rely on an agent running on a server. In an export from Heat, the
+        // server has `os-collect-config` metadata. An export from Anneal lacks that metadata, so
+        // also match software deployments, which need an agent.
         let has_agent = it["metadata"]["os-collect-config"].is_object();
         has_agent || (type_name(it).contains("Deployment") && !is_nested_stack(it))
     });

@@ -40,9 +40,10 @@ pub fn reason_states_failure(resource: &v1::Resource) -> bool {
         }
 }
 
-/// Returns whether the deletion of the resource, or of one of its replaced instances, is blocked
-/// and `anneal resource resolve` can unblock it. Returns `false` for a deletion that awaits
-/// approval or waits for a dependent.
+/// Returns whether a deletion is stuck in a way that `anneal resource resolve` can fix. Checks the
+/// resource and any old objects left by its replacements.
+///
+/// A deletion that only waits for an approval or for a dependent resource is not stuck.
 pub fn cannot_be_deleted(resource: &v1::Resource) -> bool {
     let is_resolvable = |details: &[v1::CodedMessage]| {
         let mut codes = details.iter().map(|it| it.code.as_str());

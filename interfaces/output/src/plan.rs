@@ -27,7 +27,7 @@ enum Effect {
     MayReplace,
     MayDelete,
     Unchanged,
-    /// An action that only a newer release knows.
+    /// An action that this client does not recognize, sent by a server that runs a newer release.
     Other,
 }
 

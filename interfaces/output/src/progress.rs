@@ -281,8 +281,8 @@ impl LineDisplay {
     }
 
     fn event(&mut self, event: &v1::Event) -> Outcome {
-        // `self.total` is zero until the first update of the stack's state arrives. Events before
-        // that update describe the change itself, and are printed even for a large stack.
+        // For a large stack, print only notable events. `self.total` is 0 until the stack's size is
+        // known, so the first events, which announce the change, are always printed.
         let should_print = self.total <= MAX_RESOURCES_FOR_EVENTS || is_notable(event);
         if should_print && !self.status_only {
             print(&self.reasons.line(event))?;

@@ -14,8 +14,9 @@ use super::columns;
 pub fn show(schema: &Value) -> String {
     let mut text = format!("{}\n", string_field(schema, "name"));
     text.push_str(&columns::paragraph(string_field(schema, "description"), 2));
-    // Only Terraform types have a version. Their schemas repeat each property as an attribute and
-    // do not state which changes force a replacement.
+    // A `version` means that the type comes from a Terraform provider, and is displayed
+    // differently. Such a schema lists every property as an attribute too, and does not say which
+    // changes force a replacement.
     let version = schema["version"].as_str();
     if let Some(version) = version {
         let provenance = format!(

@@ -350,8 +350,8 @@ pub const MEMBER_COLUMNS: &[&str] = &["id", "address", "role", "last log", "appl
 
 /// Formats a member as a table row.
 pub fn member_row(member: &v1::Member) -> Vec<String> {
-    // Operators compare these indexes before a recovery, so an unreachable member must not appear
-    // to have an empty log.
+    // Show `-` instead of log index 0 for an unreachable member. Operators compare log indexes
+    // before a recovery, and 0 would wrongly suggest an empty log.
     let index = |index: u64| match (index, member.reachable) {
         (0, false) => "-".to_owned(),
         _ => index.to_string(),

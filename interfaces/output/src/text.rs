@@ -73,7 +73,8 @@ pub fn cell(text: &str) -> String {
 /// Sanitizes `text`, joins its lines and truncates the result to `limit` characters. The cut is
 /// made between words unless that would lose most of the text.
 pub fn truncated(text: &str, limit: usize) -> String {
-    // An output can have megabytes, so sanitize only enough characters to detect an overflow.
+    // `text` may be megabytes long, so process only its start. One character more than `limit` is
+    // enough to tell whether to truncate.
     let start = text.trim_end().chars().take(limit.saturating_add(1));
     let line = printable(&String::from_iter(start)).replace(char::is_control, " ");
     if line.chars().count() <= limit {

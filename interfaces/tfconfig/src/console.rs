@@ -73,8 +73,8 @@ impl Session<'_> {
         let mut input = Input::default();
         loop {
             let mut bytes = Vec::new();
-            // Read at most one byte more than the size limit. `Input` treats oversized input as a
-            // complete expression, which the parser then rejects.
+            // Bound the length of a line. Reading one byte past the limit lets `Input` see that the
+            // line is too long. `Input` then hands the line to the parser, which reports the error.
             let mut limited = Read::take(&mut *script, MAX_SOURCE_BYTES as u64 + 1);
             if limited.read_until(b'\n', &mut bytes)? == 0 {
                 return Ok(!input.is_pending() || self.respond(&input.take())? != Outcome::Failed);

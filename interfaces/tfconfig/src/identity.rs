@@ -1,5 +1,6 @@
-//! Derives the stack of a directory: its default name, and a tag that tells directories with the
-//! same name apart.
+//! Links a directory of `.tf` files to its stack. The stack's default name comes from the
+//! directory's name. A tag on the stack records the directory's location, because two directories
+//! can have the same name.
 
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
@@ -61,7 +62,9 @@ impl Identity {
         self.tag(".")
     }
 
-    /// Returns the source tag for a cluster. All clones of a Git repository have the same tag.
+    /// Returns the `tf-source=` tag that links a stack on a remote cluster to this root module.
+    /// Inside a Git repository, the tag uses the path within the repository, so every clone gets
+    /// the same tag.
     pub fn cluster_tag(&self) -> String {
         self.tag(&self.location())
     }
@@ -106,8 +109,8 @@ pub(crate) fn repository_root(directory: &Path) -> Option<&Path> {
     directory.ancestors().find(|it| it.join(".git").exists())
 }
 
-/// Returns the last part of the URL of the remote `origin`, which unlike the directory's name is
-/// the same in all clones.
+/// Returns the name of a Git repository, taken from the end of its `origin` URL. The directory's
+/// name is not used, because it can differ between clones.
 fn repository_name(top: &Path) -> Option<String> {
     let mut git = top.join(".git");
     // In a linked work tree or a submodule, `.git` is a file that names the actual directory.

@@ -1,6 +1,8 @@
-//! Installs modules into `.terraform/modules`, in a layout that Terraform and OpenTofu share.
+//! Downloads Terraform modules into `.terraform/modules`, using the same layout as Terraform and
+//! OpenTofu.
 //!
-//! This module knows nothing about the contents of a module. The loader finds the module calls.
+//! This code never parses `.tf` files. The configuration loader finds the `module` blocks and
+//! requests each download.
 
 mod archive;
 mod fetch;
@@ -72,9 +74,10 @@ pub struct Installer {
     modules: PathBuf,
     upgrade: bool,
     fetcher: Fetcher,
-    /// The manifest as first read in this run.
+    /// Cached contents of `modules.json`, the list of installed modules, from the first time that
+    /// this run read the file.
     existing: Option<Manifest>,
-    /// The modules that the configuration has called so far.
+    /// The modules that this run has encountered so far while loading the configuration.
     used: Manifest,
     installed: Vec<InstalledModule>,
 }
@@ -103,8 +106,8 @@ impl Installer {
         }
     }
 
-    /// Returns the directory of a module that is not local, relative to the root module. The module
-    /// is downloaded unless an installed copy fits `source` and the `version` constraint.
+    /// Installs a remote module, and returns its directory relative to the root module. Skips the
+    /// download if an installed copy already matches `source` and the `version` constraint.
     pub fn install(
         &mut self,
         key: &str,
@@ -142,8 +145,10 @@ impl Installer {
         &self.installed
     }
 
-    /// Adds the modules of this run to the manifest. Other records are kept, because OpenTofu also
-    /// records the modules of test files, which Anneal does not load.
+    /// Writes the modules that this run used to `modules.json`.
+    ///
+    /// Keeps the file's other entries. OpenTofu shares the file and also lists the modules of test
+    /// files, which Anneal never loads.
     pub fn save(&self) -> Result<(), Diagnostic> {
         let directory = self.root.join(&self.modules);
         if self.used.is_empty() && !directory.exists() {

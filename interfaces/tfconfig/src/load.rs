@@ -24,7 +24,8 @@ pub struct Request<'a> {
     /// The process environment, for `TF_VAR_*`.
     pub environment: &'a [(OsString, OsString)],
     pub workspace: &'a str,
-    /// Gives the functions that are called in a module's `source` argument access to files.
+    /// File system access for evaluating a module's `source` argument, which may call functions
+    /// such as `file`.
     pub host: &'a dyn Host,
 }
 
@@ -90,7 +91,8 @@ impl ModuleLoader for Loader<'_> {
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {
         let key = request.path.manifest_key();
         let directory = (self.installer).install(&key, request.source, request.version)?;
-        // The installer puts each package in `modules/KEY`.
+        // The module may be a subdirectory of the downloaded repository or archive (the package).
+        // Find the package's root, which is always `modules/KEY`.
         let suffix = Path::new("modules").join(&key);
         let ancestors = directory.ancestors();
         let package = ancestors.filter(|it| it.ends_with(&suffix)).last();

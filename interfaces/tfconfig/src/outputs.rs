@@ -74,7 +74,8 @@ fn value(output: &Output) -> Result<Value, String> {
     }
     let value = json::decode(&output.json);
     let value = value.map_err(|error| format!("output {name} is invalid: {error}"))?;
-    // The outputs of a template have no type, so their lists and maps appear as tuples and objects.
+    // Convert the JSON to the output's Terraform type, if known. A stack created from a template
+    // records no output types, so its arrays stay tuples and its maps stay objects.
     let ty = serde_json::from_str(&output.type_json).ok();
     let ty = ty.and_then(|ty| json::decode_type(&ty).ok());
     Ok(ty.and_then(|ty| convert(&value, &ty).ok()).unwrap_or(value))

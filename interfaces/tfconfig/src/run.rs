@@ -21,8 +21,10 @@ pub use self::request::{Prepared, RequestOptions, StorableVariables, add_ephemer
 use self::session::Session;
 pub use crate::load::VariableOption;
 
-/// Stack size of the evaluation thread, in bytes. The parser, the evaluator and values each have a
-/// depth limit, but their depths add up. Untouched pages cost no memory.
+/// Stack size of the thread that evaluates a configuration, in bytes.
+///
+/// Parsing, evaluating and traversing values each recurse to a bounded depth, but can be nested
+/// within each other. A large stack is cheap, because unused pages take no memory.
 const STACK_BYTES: usize = 256 << 20;
 
 /// The inputs that all tasks share.
@@ -30,7 +32,8 @@ const STACK_BYTES: usize = 256 << 20;
 pub struct Invocation {
     /// The directory of the root module.
     pub directory: PathBuf,
-    /// The value of `path.cwd`, if that differs from `directory`, as under `-chdir`.
+    /// The directory in which the user started the command, if different from `directory`, for
+    /// example with `-chdir`. Terraform expressions read this as `path.cwd`.
     pub original_directory: Option<PathBuf>,
     /// Variable options in command-line order. Files are relative to the working directory.
     pub variables: Vec<VariableOption>,
@@ -132,7 +135,8 @@ pub fn inspect<T: Send>(
     evaluate(invocation, || Some(work())).unwrap_or(Err(Diagnostics::new()))
 }
 
-/// Runs `work` within the budget, on a thread with a large stack.
+/// Runs `work` on a new thread whose stack is large enough for deeply nested expressions.
+/// `invocation.limits` bounds the work and memory that `work` may use.
 fn evaluate<T: Send>(
     invocation: &Invocation,
     work: impl FnOnce() -> Option<T> + Send,

@@ -23,7 +23,8 @@ pub(crate) struct Layout<'a> {
     root: &'a Path,
     /// The root module, the local modules outside of it, and the installed packages.
     directories: BTreeSet<PathBuf>,
-    /// The files that are uploaded even if they are ignored.
+    /// Files that must be uploaded even if an ignore rule, such as in `.terraformignore`, matches
+    /// them.
     required: BTreeSet<PathBuf>,
 }
 
@@ -55,19 +56,18 @@ impl<'a> Layout<'a> {
         }
     }
 
-    /// Returns the top directory of the upload, and the root module's path relative to that
-    /// directory.
+    /// Chooses the directory to which the paths in the upload are relative. Returns that directory,
+    /// and the path from there to the root module.
     ///
-    /// The top directory is the nearest ancestor of the root module that is high enough for all
-    /// relative paths. For example, a module at `../../shared` requires going two levels up.
+    /// The directory must contain every relative path that the configuration uses. For example, a
+    /// module at `../../shared` moves the directory two levels above the root module.
     pub(crate) fn top(&self) -> (&'a Path, String) {
         let contains_all = |top: &&Path| {
             let paths = self.directories.iter().chain(&self.required);
             let mut relative = paths.filter(|path| path.is_relative());
-            // A relative path must never climb above `top`, even temporarily. Checking the
-            // destination is not enough, because `../../envs/shared` could leave `top` and
-            // re-enter. Compare the number of leading `..` with the depth of the root module
-            // instead.
+            // `top` must be at least as many levels above the root module as any path has leading
+            // `..` components. Checking only where a path ends is not enough: `../../envs/shared`
+            // may leave `top` and then re-enter it.
             let depth = self.root.components().count() - top.components().count();
             let is_parent = |it: &Component<'_>| *it == Component::ParentDir;
             relative

@@ -3,9 +3,11 @@
 
 use anneal_hcl_plan::{Action, DeposedObject, Plan};
 
-/// Returns [`Action::Delete`] or [`Action::Forget`] for a deposed object. The object is forgotten
-/// if the plan forgets the current object at the same address, or moves that current object to
-/// another resource type.
+/// Decides what happens to a deposed object, which is an old object that was replaced but not yet
+/// deleted.
+///
+/// Normally returns [`Action::Delete`]. Returns [`Action::Forget`] if the plan forgets the object's
+/// successor, or moves the successor to another resource type.
 pub(crate) fn action(plan: &Plan, object: &DeposedObject) -> Action {
     let is_forgotten = plan.resources.iter().any(|change| {
         let previous = change.previous_address.as_ref().unwrap_or(&change.address);

@@ -71,7 +71,9 @@ pub fn write_plan(
     json.finish()
 }
 
-/// Writes the values as they were given, before conversion. Omits ephemeral values and secrets.
+/// Writes the `variables` section of a JSON plan. Each value appears as the user supplied it,
+/// before conversion to the declared type. Omits values that were supplied for ephemeral variables
+/// or came from secrets.
 fn variables(json: &mut Json<'_>, root: &Module, inputs: &InputValues) {
     let values = root.variables.iter().filter_map(|(name, variable)| {
         let value = match inputs.get(name) {

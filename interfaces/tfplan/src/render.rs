@@ -187,7 +187,8 @@ fn deposed(printer: &mut Printer, plan: &Plan) {
     }
 }
 
-/// Summarizes the `check` blocks, and the other conditions that have not passed.
+/// Prints the "Checks:" section of a plan. Lists every `check` block. Lists other conditions, such
+/// as preconditions, only if they have not passed.
 fn checks(printer: &mut Printer, plan: &Plan) {
     let shown = (plan.checks.iter())
         .filter(|check| check.kind == CheckKind::Check || check.status() != CheckStatus::Pass);

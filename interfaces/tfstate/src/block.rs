@@ -12,7 +12,8 @@ pub(crate) struct ResourceBlock {
     pub(crate) arguments: TracedArguments,
     /// Value of `prevent_destroy`.
     pub(crate) protect: bool,
-    /// The arguments that `ignore_changes` lists in whole or in part, or `all`.
+    /// Names of the arguments that appear in Terraform's `lifecycle.ignore_changes`, even if only a
+    /// nested field is listed. Contains `all` for `ignore_changes = all`.
     ignored: BTreeSet<String>,
     /// The provisioners and lifecycle rules that a template cannot express.
     pub(crate) unconverted: Vec<String>,

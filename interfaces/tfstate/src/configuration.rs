@@ -1,7 +1,8 @@
-//! Evaluates a Terraform configuration against the objects of its state.
+//! Evaluates the `.tf` files that belong to an imported state file, using the state's values for
+//! resources.
 //!
-//! A state holds all attributes, but does not record which were configured, where their values came
-//! from, or how the providers were configured.
+//! The state alone is not enough to generate a good template. The state does not show which
+//! attributes the user set, which were references, or how the providers were configured.
 
 use std::collections::BTreeMap;
 
@@ -16,7 +17,8 @@ use crate::block::ResourceBlock;
 use crate::configured::to_json;
 use crate::object::ImportedObject;
 
-/// The evaluated parts of a configuration that belong to no resource.
+/// The evaluated parts of a Terraform configuration other than its resources, such as provider
+/// settings and outputs.
 #[derive(Debug, Default)]
 pub(crate) struct Configuration {
     pub(crate) is_loaded: bool,
@@ -31,8 +33,8 @@ pub(crate) struct Configuration {
 
 #[derive(Debug)]
 pub(crate) struct Output {
-    /// The output's value and origin. `None` if the output cannot be evaluated, or evaluates to a
-    /// different value than the state records.
+    /// The output's value, and the resources from which it was computed. `None` if evaluating the
+    /// `.tf` files fails, or gives a different value than the state file.
     pub(crate) traced: Option<Traced>,
     pub(crate) is_sensitive: bool,
 }
@@ -111,8 +113,11 @@ fn evaluate_blocks(
     providers.collect()
 }
 
-/// Finds the `provider` block with the same type and alias as `provider`. The registry namespace is
-/// only a tie-breaker, because the state may have been written with a mirror or a fork.
+/// Finds the `provider` block that configures `provider`, by matching the type name and alias, such
+/// as `aws.west`.
+///
+/// The registry namespace, such as `hashicorp`, only breaks ties. The state may name a mirror or a
+/// fork of the provider.
 fn provider_block<'a>(root: &'a Module, provider: &Provider) -> Option<&'a ProviderConfig> {
     let address = |block: &ProviderConfig| root.provider_address(&block.local.name);
     let mut parts = provider.source.rsplit('/');

@@ -21,13 +21,14 @@ pub(crate) enum Shape<'a> {
     Attributes(&'a BTreeMap<String, Attribute>),
     /// A collection of blocks.
     Blocks(&'a NestedBlock),
-    /// A collection of objects with nested attributes.
+    /// A list, set or map of objects. Holds the schema of the attributes of each object.
     Objects(&'a BTreeMap<String, Attribute>),
     Plain,
 }
 
 impl<'a> Shape<'a> {
-    /// Returns the shape of a part, and whether the schema declares that part secret.
+    /// Returns the schema of the child `name`, which is an attribute, a nested block or a
+    /// collection element. Also returns whether the schema declares that child secret.
     fn part(self, name: &str) -> (Self, bool) {
         let attribute = match self {
             Self::Blocks(nested) => return (Self::Block(&nested.block), false),
@@ -55,12 +56,15 @@ impl<'a> Shape<'a> {
     }
 }
 
-/// Writes the arguments of a resource, a provider or an output.
+/// Converts the evaluated arguments of a Terraform `resource`, `provider` or `output` block to
+/// template syntax.
 pub(crate) struct Writer<'a> {
     targets: &'a Targets<'a>,
-    /// Addresses of the resource blocks that the arguments may reference, or `None` to allow all. A
-    /// resource may reference only the dependencies that the state file records for that resource,
-    /// which prevents dependency cycles in the template.
+    /// The `resource` blocks to which the generated template may refer, or `None` for no
+    /// restriction.
+    ///
+    /// For a resource, these are its dependencies in the state file. Any other reference could
+    /// create a dependency cycle.
     allowed: Option<&'a [String]>,
     secrets: &'a mut Secrets,
     /// Returns `true` for the name of an argument that is secret even if nothing marks it
@@ -68,8 +72,8 @@ pub(crate) struct Writer<'a> {
     pub(crate) is_secret_name: fn(&str) -> bool,
     /// Indexes of the imported objects that the arguments written so far reference.
     pub(crate) referenced: BTreeSet<usize>,
-    /// Indexes of the imported objects whose current values were copied into the template as
-    /// literals, instead of being referenced.
+    /// Indexes of the imported objects that the arguments use without a reference. The generated
+    /// template contains a literal copy of their current values.
     pub(crate) copied: BTreeSet<usize>,
 }
 
@@ -183,8 +187,9 @@ impl<'a> Writer<'a> {
         let Step::Attribute(attribute) = steps.first()? else {
             return None;
         };
-        // A stack masks only the attributes that the provider declares sensitive. A reference to an
-        // attribute that only the state marks as sensitive would expose the value.
+        // Terraform's state can mark an attribute as sensitive even if the provider's schema does
+        // not. Anneal would not mask such an attribute, so a reference to it would expose the
+        // secret.
         let is_exposed = target.sensitive.contains(&**attribute) && !target.masks(attribute);
         if is_exposed
             || self
@@ -211,8 +216,9 @@ impl<'a> Writer<'a> {
         let (mut template, mut params) = (String::new(), Map::new());
         for piece in pieces {
             if let Origin::Reference(address, steps) = &piece.origin {
-                // Copy a boolean instead of referencing it, because `str_replace` would write
-                // `True` where Terraform writes `true`.
+                // A referenced value is inserted into the string with `str_replace`, which formats
+                // a boolean as `True`. Terraform writes `true`, so insert a boolean as literal text
+                // instead.
                 let is_text = piece.value.as_bool().is_none();
                 if let Some(reference) = is_text.then(|| self.reference(address, steps)).flatten() {
                     let placeholder = placeholder(&reference, current, &params);
@@ -239,8 +245,8 @@ impl<'a> Writer<'a> {
     }
 }
 
-/// Returns a placeholder such as `${vpc.arn}` that neither occurs in `text` nor belongs to another
-/// reference in `params`.
+/// Chooses the `str_replace` placeholder for `reference`, such as `${vpc.arn}`. Adds underscores if
+/// the placeholder already occurs in `text`, or if `params` uses it for a different reference.
 fn placeholder(reference: &Json, text: &str, params: &Map<String, Json>) -> String {
     let steps = reference["get_attr"].as_array().into_iter().flatten();
     let steps = steps.chain(reference.get("get_resource"));

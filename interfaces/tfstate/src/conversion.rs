@@ -82,7 +82,8 @@ impl Conversion {
         template(&self.objects, &self.configuration, generated)
     }
 
-    /// Returns a document in the stack export format, in which each resource adopts its object.
+    /// Builds the document that creates the stack from the imported objects. The document has the
+    /// format of a stack export, so the cluster adopts the listed objects instead of creating them.
     pub fn document(&self, generated: &GeneratedTemplate) -> String {
         let resources = self.objects.iter().map(ImportedObject::exported);
         let document = json!({
@@ -93,8 +94,9 @@ impl Conversion {
         document.to_string()
     }
 
-    /// Tries other values for the properties that a preview would change. Returns `true` if the
-    /// template needs another preview.
+    /// Adjusts the generated template after a preview showed that applying it would change imported
+    /// objects. Picks other values for the affected properties. Returns `true` if the template
+    /// changed and should be previewed again.
     pub fn correct_changes(&mut self, previewed: &[v1::PreviewResource]) -> bool {
         let mut changed = false;
         for resource in previewed {
@@ -126,13 +128,14 @@ impl Conversion {
         changed
     }
 
-    /// Checks whether the changes that remain in the last preview may be applied.
+    /// Checks whether the import may proceed, given the changes that the final preview still shows.
     ///
     /// # Errors
     ///
-    /// Returns an error if changes remain and `accept_changes` is not set. A change to an argument
-    /// that could not be evaluated is always an error. Such an argument takes its value from the
-    /// state, which may hold only a digest of the real value.
+    /// Returns an error if any object would change and `accept_changes` is not set.
+    ///
+    /// Even with `accept_changes`, returns an error if the changed argument could not be evaluated.
+    /// Its value was copied from the state, which may hold only a digest of the real value.
     pub fn check_changes(
         &self,
         previewed: &[v1::PreviewResource],

@@ -10,16 +10,16 @@ use crate::object::ImportedObject;
 #[derive(Default)]
 pub(crate) struct Uses {
     pub(crate) referenced: BTreeSet<usize>,
-    /// The objects whose current values were copied into the properties as literals, instead of
-    /// being referenced.
+    /// The objects that the resource uses without a reference. The generated template contains a
+    /// literal copy of their current values.
     pub(crate) copied: BTreeSet<usize>,
 }
 
-/// Returns the `depends_on` list of each object: the dependencies in the state that the template's
-/// references do not already imply.
+/// Computes the `depends_on` list of each imported object. A dependency from the state file is
+/// listed only if no reference in the template already implies it.
 ///
-/// The state records dependencies on whole `resource` blocks. If an object uses only some instances
-/// of a block, such as `aws_subnet.a[0]`, it gets no dependency on the other instances.
+/// The state file records dependencies on whole blocks, such as `aws_subnet.a`. An object that uses
+/// only `aws_subnet.a[0]` gets no dependency on the block's other instances.
 pub(crate) fn explicit<'a>(objects: &'a [ImportedObject], uses: &[Uses]) -> Vec<Vec<&'a str>> {
     let mut by_block = BTreeMap::<&str, Vec<usize>>::new();
     for (at, object) in objects.iter().enumerate() {
@@ -30,7 +30,8 @@ pub(crate) fn explicit<'a>(objects: &'a [ImportedObject], uses: &[Uses]) -> Vec<
         let required = blocks.filter_map(|it| by_block.get(it.as_str())).flatten();
         (at, Vec::from_iter(required.copied().filter(|it| *it != at)))
     }));
-    // Dependency lists are transitive, so sorting by length yields a topological order.
+    // Terraform records indirect dependencies too, so an object's list is always longer than the
+    // list of any of its dependencies. Sorting by length therefore puts dependencies first.
     order.sort_by_key(|(at, required)| (required.len(), *at));
     let mut reached = vec![BTreeSet::new(); objects.len()];
     let mut explicit = vec![Vec::new(); objects.len()];
@@ -41,8 +42,8 @@ pub(crate) fn explicit<'a>(objects: &'a [ImportedObject], uses: &[Uses]) -> Vec<
         let selected = all.iter().copied().chain(copied.iter().flat_map(reach));
         let selected: BTreeSet<_> = selected.map(|it| &objects[it].resource).collect();
         required.retain(|it| copied.contains(it) || !selected.contains(&objects[*it].resource));
-        // Start with the dependencies that have the most dependencies of their own. They may
-        // already cover the remaining entries, which then need no `depends_on`.
+        // Keep `depends_on` short. If this object needs A and B, and A already depends on B,
+        // listing A is enough. So start with the objects that have the most dependencies.
         required.sort_by_key(|it| Reverse(reached[*it].len()));
         for dependency in required {
             if !all.contains(&dependency) {

@@ -1,4 +1,4 @@
-//! The error of a conversion.
+//! The error type for conversions between Terraform state files and Anneal stacks.
 
 /// The reason why a state file or a stack cannot be converted.
 #[derive(Debug, thiserror::Error)]

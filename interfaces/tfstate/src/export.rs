@@ -51,8 +51,9 @@ pub fn state(
             continue;
         }
         let before = state.outputs.get(&output.name);
-        // Keep the output's previous type if the value has the same shape. The JSON value does not
-        // show whether an array is a list, a set or a tuple.
+        // A type inferred from JSON is imprecise, because lists, sets and tuples all look like
+        // arrays. If the old and new values have the same structure, reuse the type from the
+        // previous state.
         let same_shape =
             before.filter(|before| terraform_type(&before.value) == terraform_type(&value));
         let now = Output {
@@ -71,8 +72,8 @@ pub fn state(
                 && it.module == resource.module
         };
         match state.resources.iter_mut().find(is_same_block) {
-            // The block already exists in the state, because it has a deposed object that awaits
-            // deletion.
+            // The previous state still has an entry for this `resource` block, to track a replaced
+            // object that awaits deletion. Add the exported instances to that entry.
             Some(known) => known.instances.extend(resource.instances),
             None => state.resources.push(resource),
         }
@@ -92,8 +93,11 @@ pub fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<S
     )
 }
 
-/// Returns the reason why an export must not overwrite the `replaced` resources of a state, if any.
-/// Compares their ids with `stack_ids`, the ids of the stack's objects by address.
+/// Checks that an export may overwrite the `replaced` resources of an existing state file.
+/// `stack_ids` holds the ids of the stack's objects, by address.
+///
+/// Returns an error message if the file has an object that the stack lacks, or if none of the ids
+/// match.
 fn conflict<'a>(
     stack_ids: &BTreeMap<String, Json>,
     replaced: impl Iterator<Item = &'a Resource>,
@@ -128,7 +132,7 @@ fn conflict<'a>(
 struct ResourceInfo {
     /// Whether the resource only refers to an external object (`external_id`).
     external: bool,
-    /// The address in the resource's metadata.
+    /// The Terraform address that the resource's `metadata` declares, such as `aws_vpc.main`.
     address: Option<String>,
     /// The provider's name in the template, such as `aws.west`.
     provider: Option<String>,
@@ -242,8 +246,9 @@ impl ExportedStack {
         let info = self.resource_info.get(name);
         let values = object.values();
         let pointers = info.into_iter().flat_map(|it| &it.sensitive);
-        // Only whole attributes are marked as sensitive. Write-only attributes are skipped, because
-        // they are not in the state.
+        // Convert JSON pointers such as `/password` to the state file's `sensitive_attributes`.
+        // Keep only the pointers that name a top-level attribute with a value. This skips
+        // write-only attributes, which the state does not store.
         let hidden = pointers.filter_map(|pointer| pointer.strip_prefix('/'));
         let hidden = hidden.filter(|name| !values[*name].is_null());
         let hidden = hidden.map(|name| json!([{ "type": "get_attr", "value": name }]));
@@ -315,7 +320,8 @@ fn stored_instance(name: &str, known: &PortableState) -> Result<Instance, Error>
     })
 }
 
-/// Information that is available only in the previous state file.
+/// The Terraform state file that the export replaces. Provides the details that the stack does not
+/// store.
 #[derive(Default)]
 struct PreviousState {
     state: Option<StateFile>,
@@ -337,9 +343,10 @@ impl PreviousState {
         Self { state, sensitive }
     }
 
-    /// Converts this state into the starting point for the next one. Instances that the stack
-    /// exports are removed, whereas data sources, `terraform_data` resources and deposed objects
-    /// are kept.
+    /// Turns the previous state file into the base of the new file, with the next serial number.
+    ///
+    /// Removes the managed instances, which the export then adds again from the stack. Keeps data
+    /// sources, `terraform_data` resources, and deposed objects (replaced, but not yet deleted).
     fn into_next_state(self, lineage: String) -> StateFile {
         let Some(mut state) = self.state else {
             return StateFile::new(TERRAFORM_VERSION, lineage, 1);

@@ -5,7 +5,8 @@ use std::collections::BTreeSet;
 use crate::configuration::Configuration;
 use crate::object::{ImportedObject, Source};
 
-/// Returns the notes that do not depend on the text of the template.
+/// Returns the notes to show the user after an import, such as Terraform features that could not be
+/// converted. Generating the template may add further notes.
 pub(crate) fn all(objects: &[ImportedObject], configuration: &Configuration) -> Vec<String> {
     let mut notes = Vec::from_iter(objects.iter().flat_map(recorded_values));
     notes.extend(missing_source(objects));
@@ -76,7 +77,9 @@ fn unconverted(object: &ImportedObject) -> Option<String> {
     })
 }
 
-/// Lists the resource blocks that have dependencies, but whose source was not found.
+/// Returns a note for the user about resources that have dependencies but were not found in the
+/// `.tf` files. The template uses literal values for these resources, because their references are
+/// unknown.
 fn missing_source(objects: &[ImportedObject]) -> Option<String> {
     let objects = objects.iter();
     let missing = objects.filter(|it| it.block.is_none() && !it.dependencies.is_empty());

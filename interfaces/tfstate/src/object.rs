@@ -46,21 +46,24 @@ pub(crate) struct ImportedObject {
     pub(crate) block: Option<ResourceBlock>,
     /// The properties to write to the template.
     pub(crate) included: BTreeMap<String, Source>,
-    /// The included properties whose values may be provider defaults.
+    /// Properties that the generated template sets, although the user may never have set them.
+    /// Their values in the state may just be the provider's defaults.
     pub(crate) possible_defaults: BTreeSet<String>,
 }
 
-/// The source of a property's value, in the order in which the sources are tried.
+/// Where the generated template takes a property's value from. If a preview shows that the value
+/// would change the object, the next variant is tried.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Source {
     Configuration,
     State(Extent),
-    /// The configured value, as a last resort. Previews showed a change with both the configured
-    /// value and the value from the state file, so the difference is treated as a pending change.
+    /// Use the value from the `.tf` files, even though applying it will change the object. This is
+    /// the last resort, after the value from the state also showed a change in a preview.
     PendingChange,
 }
 
-/// Loads all importable objects of a state, and adds a note for everything else.
+/// Loads the objects of a Terraform state file that Anneal can import. For the skipped entries,
+/// adds an explanation for the user to `notes`.
 pub(crate) async fn load(
     state: &StateFile,
     plugins: &mut ProviderPlugins,
@@ -173,9 +176,10 @@ async fn object(
     })
 }
 
-/// Returns the resource and data source values against which the configuration is evaluated. The
-/// imported `objects` are named by their address, so that references to them can be traced. All
-/// other values have no name and act as constants.
+/// Returns the values of the state's resources and data sources, for evaluating the `.tf` files.
+///
+/// Each imported object is labeled with its address, so that an expression that uses it can become
+/// a template reference. All other values are unlabeled, and are treated as constants.
 pub(crate) async fn existing(
     state: &StateFile,
     objects: &[ImportedObject],
@@ -245,7 +249,8 @@ impl ImportedObject {
         id.filter(|id| !id.is_empty())
     }
 
-    /// Returns whether a stack masks the attribute `name`, because its schema has secrets.
+    /// Returns whether Anneal will hide the attribute `name` in output after the import. This is
+    /// the case if the provider's schema declares any part of the attribute secret.
     pub(crate) fn masks(&self, name: &str) -> bool {
         has_secrets(&self.schema.block, name)
     }
@@ -272,7 +277,8 @@ impl ImportedObject {
         (self.name.clone(), exported)
     }
 
-    /// Returns the included properties that are also listed in `ignore_changes`.
+    /// Returns the properties that the generated template sets, even though the Terraform
+    /// configuration lists them in `ignore_changes`.
     pub(crate) fn included_but_ignored(&self) -> Vec<&str> {
         let is_ignored = |name: &&String| self.block.as_ref().is_some_and(|it| it.ignores(name));
         let included = self.included.keys().filter(is_ignored);

@@ -14,7 +14,8 @@ use crate::generated::{GeneratedTemplate, parameter_name};
 use crate::object::ImportedObject;
 
 const DEFAULT_REGISTRY: &str = "registry.terraform.io/";
-/// Parts of the names of arguments that hold credentials. Many schemas do not mark these.
+/// A provider argument is treated as a credential if its name contains any of these strings. Many
+/// provider schemas fail to mark their credentials as sensitive.
 const CREDENTIAL_WORDS: [&str; 7] = [
     "_key",
     "apikey",
@@ -25,8 +26,9 @@ const CREDENTIAL_WORDS: [&str; 7] = [
     "token",
 ];
 
-/// Assigns each provider its Terraform name, such as `aws.west`, prefixed with the registry
-/// namespace if two sources share a name.
+/// Chooses a name for each provider in the generated template. The name is the same as in
+/// Terraform, such as `aws.west`. If two different providers would share a name, each gets its
+/// registry namespace as a prefix, as in `hashicorp-aws`.
 pub(crate) fn provider_names(objects: &[ImportedObject]) -> BTreeMap<&Provider, String> {
     let all: BTreeSet<&Provider> = objects.iter().map(|object| &object.provider).collect();
     let names = all.iter().map(|provider| {
@@ -50,12 +52,13 @@ fn terraform_name(provider: &Provider) -> String {
     }
 }
 
-/// Returns the template's entry for the provider that the object `user` uses.
+/// Builds the entry for a provider in the generated template's `providers` section. `user` is any
+/// imported object that uses the provider.
 ///
 /// # Errors
 ///
-/// Returns an error if a nested block cannot be evaluated, because the provider might then target a
-/// different account than in Terraform.
+/// Returns an error if a block nested in Terraform's `provider` block cannot be evaluated. Without
+/// that block, the provider might use a different account.
 pub(crate) fn provider_entry(
     name: &str,
     user: &ImportedObject,
@@ -83,8 +86,9 @@ pub(crate) fn provider_entry(
             Ok(traced) => {
                 let mut writer = Writer::new(targets, Some(&[]), &mut generated.secrets);
                 writer.is_secret_name = is_credential;
-                // A value that is copied from another resource becomes a hidden parameter, so that
-                // the user can supply a newer value later.
+                // This provider setting comes from another resource, but the template gets only its
+                // current value. Put the value in a hidden parameter, so that the user can update
+                // it later.
                 let is_copy = !matches!(traced.origin, Origin::Constant);
                 generated.notes.extend(is_copy.then(|| {
                     format!(

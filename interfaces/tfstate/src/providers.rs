@@ -21,7 +21,7 @@ const LOCK_FILE: &str = ".terraform.lock.hcl";
 pub(crate) struct ProviderPlugins {
     providers: TerraformProviders,
     resolved: BTreeMap<String, Json>,
-    /// The versions in the lock file.
+    /// The provider versions that `.terraform.lock.hcl` pins, by source address.
     locked: BTreeMap<String, String>,
 }
 

@@ -9,7 +9,8 @@ use serde_json::{Map, Value as Json};
 
 use crate::generated::Secrets;
 
-/// How much of a property's value is written to the template.
+/// Whether empty fields are kept when a value is copied from the state file into the generated
+/// template.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
     /// Omit empty values such as empty strings and zeros.
@@ -18,8 +19,10 @@ pub(crate) enum Extent {
     Full,
 }
 
-/// Converts values from a state file to template properties. The methods take a `path`, which names
-/// the hidden parameter to create if the value is a secret.
+/// Converts values from a Terraform state file to template properties.
+///
+/// A secret is moved into a hidden template parameter. The `path` argument of each method
+/// determines that parameter's name.
 pub(crate) struct Writer<'a> {
     pub(crate) extent: Extent,
     pub(crate) secrets: &'a mut Secrets,
@@ -141,7 +144,8 @@ fn plain(of: &Type, value: &Json, extent: Extent) -> Json {
             items.iter().map(|it| plain(each, it, extent)).collect()
         }
         (Type::Object(attributes), Json::Object(values)) => {
-            // Keep zeros inside objects, where values such as port 0 are meaningful.
+            // `NonEmpty` normally drops zeros as unset. Keep them inside an object, where a value
+            // such as port 0 is meaningful.
             let is_included = |value: &Json| match extent {
                 Extent::Full => !value.is_null(),
                 Extent::NonEmpty => value.is_number() || !is_zero_value(value),
@@ -157,7 +161,8 @@ fn plain(of: &Type, value: &Json, extent: Extent) -> Json {
     }
 }
 
-/// Returns `true` for zero values, which a provider cannot distinguish from an unset argument.
+/// Returns `true` for empty values such as null, `false`, `0`, `""` and `[]`. A Terraform provider
+/// cannot tell such a value from an argument that was never set.
 pub(crate) fn is_zero_value(value: &Json) -> bool {
     match value {
         Json::Null | Json::Bool(false) => true,

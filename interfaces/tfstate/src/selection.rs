@@ -1,8 +1,9 @@
-//! Selects the properties of a resource, and the source of each value.
+//! Decides which properties an imported resource gets in the generated template, and where each
+//! value comes from.
 //!
-//! The configuration is preferred, because a state may hold a normalized value or only a digest.
-//! The state is used where the configuration is unavailable, or where a preview shows that the
-//! configured value is not the applied value.
+//! Values from the `.tf` files are preferred, because the state may hold only a normalized form or
+//! a digest. The state is the fallback if the files are unavailable, or if a preview shows that
+//! their value was never applied.
 
 use anneal_hcl_compile::trace::Traced;
 use anneal_terraform::schema::Schema;
@@ -13,12 +14,12 @@ use crate::object::{ImportedObject, Source};
 use crate::recorded::{Extent, is_zero_value};
 
 impl ImportedObject {
-    /// Selects the properties for the first preview: the arguments of the object's `resource`
-    /// block, and the required attributes.
+    /// Makes the initial choice of properties for the generated template: the arguments set in the
+    /// `.tf` files, plus all required attributes.
     ///
-    /// If that block is unavailable, attributes that are both settable and computed are selected
-    /// too. Omitting such an attribute shows no change in a preview, but a later replacement of the
-    /// object would get a different value.
+    /// Without the `.tf` source, also includes optional attributes that the provider could have
+    /// computed. The user may have set such an attribute. Omitting it would go unnoticed in a
+    /// preview, but would change the value when the object is next replaced.
     pub(crate) fn select(&mut self) {
         let schema = self.schema.clone();
         for name in schema
@@ -92,8 +93,11 @@ impl ImportedObject {
         })
     }
 
-    /// Switches each of `properties` to the next `Source` to try, after a preview has shown that
-    /// the provider would change them. Returns `true` if any property had a source left to try.
+    /// Picks a different value for each of `properties`, because a preview showed that the current
+    /// value would change the imported object. For example, switches from the value in the `.tf`
+    /// files to the value in the state.
+    ///
+    /// Returns `false` if no property has an alternative left.
     pub(crate) fn reconsider(&mut self, properties: &[String]) -> bool {
         let mut changed = false;
         for name in properties {
@@ -116,8 +120,9 @@ impl ImportedObject {
         changed
     }
 
-    /// Adds all non-empty properties, for a provider that rejects a smaller set. Returns `true` if
-    /// any property was added.
+    /// Adds every non-empty attribute from the state to the generated template. This is a fallback
+    /// for a provider that rejects the resource with fewer properties. Returns `true` if any
+    /// property was added.
     pub(crate) fn include_all(&mut self) -> bool {
         let values = self.values.iter();
         let missing = values.filter(|(name, value)| {
@@ -127,13 +132,14 @@ impl ImportedObject {
         self.reconsider(&missing)
     }
 
-    /// Adjusts the selection after the provider has rejected `properties`. Returns `true` if the
-    /// selection changed.
+    /// Reacts to a provider's validation errors for `properties` by changing which properties the
+    /// generated template sets, or their values. Returns `false` if no adjustment is left to try.
     pub(crate) fn correct_rejected(&mut self, mut properties: Vec<String>) -> bool {
         properties.sort();
         properties.dedup();
-        // First try dropping a rejected property that may be a provider default. The state can hold
-        // attributes that must not be set together, such as `name` and `name_prefix`.
+        // The state may hold attributes that a user cannot set together, such as `name` and
+        // `name_prefix`. So first remove a rejected property whose value the provider may have
+        // chosen itself.
         let mut computed = properties.iter().rev();
         if let Some(name) = computed.find(|name| self.possible_defaults.contains(*name)) {
             self.possible_defaults.remove(name);

@@ -17,12 +17,14 @@ use crate::object::{ImportedObject, Source};
 use crate::provider_config::{provider_entry, provider_names};
 use crate::{ADDRESS_KEY, notes, recorded};
 
-/// Marker key that is replaced with a YAML comment after the template has been rendered.
+/// Placeholder key that marks the properties that may be provider defaults. After the template is
+/// serialized, this key is replaced with a YAML comment.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
 const DEFAULTS_COMMENT: &str =
     "# Possibly a provider default: removing it changes nothing at present.";
 
-/// Completes `generated` with the template for `objects`.
+/// Generates the template that declares the imported `objects`. Stores the template in `generated`,
+/// and returns `generated`.
 pub(crate) fn template(
     objects: &[ImportedObject],
     configuration: &Configuration,
@@ -105,7 +107,8 @@ fn write_only_properties(
     properties.collect()
 }
 
-/// Adds an object's included properties to `entries`, placing possible provider defaults last.
+/// Adds the properties selected for `object` to the template's `entries`. Properties whose values
+/// may only be provider defaults are grouped at the end.
 fn properties(
     object: &ImportedObject,
     targets: &Targets<'_>,
@@ -128,8 +131,9 @@ fn properties(
             };
             into.extend(value.map(|value| (name.clone(), value)));
         } else if let Some(traced) = object.configured(name) {
-            // `is_secret` comes from the state and hides the whole attribute. Ignore the flag if
-            // the configuration or the schema identifies the secret parts, which is more precise.
+            // The state file's `is_secret` flag would hide the whole attribute. If the
+            // configuration or the provider's schema says which parts are secret, drop the flag and
+            // hide only those parts.
             let is_secret = is_secret && !traced.value.contains_marks() && !object.masks(name);
             let mut writer = Writer::new(targets, Some(&object.dependencies), secrets);
             let value = writer.member(path, traced, Shape::Block(block), is_secret);
@@ -195,8 +199,10 @@ fn declared(value: &Json) -> Json {
     json!({ "type": kind, "hidden": true })
 }
 
-/// Converts the configuration's outputs to template outputs. Skips, with a note, any output that
-/// would expose a secret or need a fixed copy of a resource's current value.
+/// Converts Terraform outputs to template outputs.
+///
+/// Skips an output that would expose a secret, or that the template could express only by
+/// hard-coding a resource's current value. Adds a note about the skipped outputs.
 fn outputs(
     configuration: &Configuration,
     targets: &Targets<'_>,
@@ -234,7 +240,8 @@ fn outputs(
     outputs
 }
 
-/// Returns `true` for a reference to an attribute that the stack masks.
+/// Returns `true` if `traced` refers to another resource's attribute, and Anneal hides that
+/// attribute in output because the provider's schema declares secrets in it.
 fn is_masked(traced: &Traced, targets: &Targets<'_>) -> bool {
     let Origin::Reference(address, steps) = &traced.origin else {
         return false;

@@ -147,7 +147,8 @@ async fn start_rpc(
 ) -> Result<Streaming<prost_reflect::DynamicMessage>, Status> {
     let method = Method::find(service, method)
         .ok_or_else(|| Status::unimplemented(format!("unknown method {service}/{method}")))?;
-    // Buffer a large body only for an authenticated caller.
+    // Authenticate the caller before reading a large body, so that anonymous requests cannot use
+    // much memory.
     let is_small = body
         .size_hint()
         .upper()

@@ -43,16 +43,18 @@ const CALL: &str = "$call";
 const SENSITIVE: &str = "$sensitive";
 const ESCAPE: char = '$';
 
-/// The name of the call that evaluates to the reference id of a resource.
+/// Name of the template function that returns another resource's id.
 pub const GET_RESOURCE: &str = "get_resource";
 
-/// The reserved property of every resource that is compiled from a Terraform configuration.
+/// Name of an internal property that Anneal adds to every resource compiled from `.tf` files.
 pub const TERRAFORM_PROPERTY: &str = "$terraform";
 
-/// The reserved attribute that holds the actual types of dynamically typed attributes, by name.
+/// Name of an internal attribute of Terraform resources. For each attribute whose schema allows any
+/// type, this map records the type of the actual value.
 pub const TYPES_ATTRIBUTE: &str = "$types";
 
-/// Finds a front end's function by the name that is stored in a body.
+/// Looks up a template function, such as `get_attr`, by name. An encoded definition stores only
+/// function names, so decoding needs this lookup from the template language.
 pub type Resolver = fn(&str) -> Option<Callee>;
 
 /// A body could not be decoded. Never caused by user input.
@@ -75,7 +77,8 @@ pub struct BodyExtras<'a> {
     pub provider: Option<&'a str>,
 }
 
-/// Prefix of the external id. This key sorts before all other keys of a body.
+/// The JSON key under which an external resource stores the id of its existing object. Keys are
+/// sorted, and this key always comes first in an encoded definition.
 const EXTERNAL: &str = "\"external\":";
 
 /// The order in which map keys are encoded.
@@ -104,7 +107,7 @@ pub fn encode_resource(type_name: &str, properties: &Entries, extras: BodyExtras
     out.push_str(",\"type\":");
     write_text(type_name, &mut out);
     out.push_str(",\"v\":1}");
-    // A stack can hold 10^6 bodies, so release the spare capacity.
+    // A stack may keep a million of these buffers in memory, so free the unused capacity.
     out.shrink_to_fit();
     out.into_bytes()
 }
@@ -121,9 +124,10 @@ pub fn encode_provider(config: &Value, secrets: Option<&str>) -> String {
     out
 }
 
-/// Encodes a provider configuration in which some settings reference resources. `computed` holds
-/// those settings, except secrets. `config` holds the constant settings, and `secrets` names the
-/// hidden parameter that stores the secrets.
+/// Encodes a provider configuration in which some settings depend on other resources.
+///
+/// `config` holds the constant settings, and `computed` holds the settings that reference
+/// resources. Secrets are stored separately, in the hidden stack parameter named by `secrets`.
 pub fn encode_computed_provider(computed: &Entries, config: &Value, secrets: &str) -> String {
     let mut out = String::from("{\"computed\":");
     write_entries(computed, |_| KeyOrder::Sorted, KeyOrder::Sorted, &mut out);
@@ -203,9 +207,9 @@ fn write(value: &Value, order: KeyOrder, out: &mut String) {
             write_text(call.function.name, out);
             out.push(',');
             match &call.arguments {
-                // Some functions depend on the key order of an argument. Leave those keys unsorted,
-                // so that evaluating the stored call gives the same result as evaluating it at
-                // compile time.
+                // Keys are normally sorted, but the result of some functions depends on the key
+                // order of an argument. Keep the source order for those arguments, so that encoding
+                // the call does not change its result.
                 Value::Map(arguments) => {
                     let child_order =
                         |key: &str| match call.function.ordered_arguments.contains(&key) {
@@ -221,7 +225,8 @@ fn write(value: &Value, order: KeyOrder, out: &mut String) {
     }
 }
 
-/// Encodes a map. `child_order` returns the key order to use inside the value of each key.
+/// Encodes a map as JSON, with its keys in `order`. For a map nested under a key,
+/// `child_order(key)` gives the order.
 fn write_entries(
     entries: &Entries,
     child_order: impl Fn(&str) -> KeyOrder,
@@ -282,14 +287,13 @@ pub fn write_text(text: &str, out: &mut String) {
     out.push('"');
 }
 
-/// Returns a copy of a resource body with the suspended flag set or cleared. The flag is decoded as
-/// the property `suspended`, which templates never set.
+/// Returns a copy of a resource's encoded definition, marked as suspended or not. After decoding,
+/// the mark appears as a `suspended` property. Templates never set that property.
 pub fn with_suspended(body: &[u8], suspended: bool) -> Vec<u8> {
     let mut body = body.to_vec();
     let mark = format!(",\"{SUSPENDED}\":true").into_bytes();
-    // The flag belongs directly before the top-level `type` key. Search backwards, because the
-    // properties may contain the same text, whereas only the type name and the version follow the
-    // top-level key.
+    // The flag goes directly before the top-level `"type"` key. A property may also be named
+    // `type`, but the properties come earlier in the encoding, so search from the end.
     let type_key = b",\"type\":";
     let mut starts = (0..body.len()).rev();
     let Some(at) = starts.find(|at| body[*at..].starts_with(type_key)) else {
@@ -354,7 +358,8 @@ pub fn external_id(body: &[u8]) -> Option<String> {
     texts.next()?.ok()
 }
 
-/// Decodes the public provider configuration and the name of the parameter that holds its secrets.
+/// Extracts the provider configuration from a resource's encoded definition. Returns the non-secret
+/// settings, and the name of the hidden stack parameter that holds the secret settings.
 pub fn decode_provider(body: &[u8]) -> Result<Option<(Value, Option<String>)>, BodyError> {
     Ok(decode_provider_parts(body)?.map(|parts| (parts.config, parts.secrets)))
 }
@@ -362,7 +367,8 @@ pub fn decode_provider(body: &[u8]) -> Result<Option<(Value, Option<String>)>, B
 /// The decoded `provider` field of a resource body.
 pub(crate) struct ProviderParts {
     pub(crate) config: Value,
-    /// The non-secret settings that depend on other resources, encoded like the body of an output.
+    /// The provider settings that reference other resources, excluding secrets. They use the same
+    /// encoding as a stack output's value.
     pub(crate) computed: Option<Vec<u8>>,
     pub(crate) secrets: Option<String>,
 }

@@ -24,9 +24,8 @@ use crate::limits::Limits;
 pub const BYTES_PER_STEP: usize = 256;
 /// Number of name comparisons that count as one step of the work budget.
 pub const KEYS_PER_STEP: usize = 16;
-/// Amount by which each compiled resource or evaluated definition raises the budget's step limit. A
-/// typical resource needs about 20 steps, so a stack never exhausts the budget merely by being
-/// large.
+/// Extra steps (units of work) that the budget grants for each resource that is compiled or
+/// evaluated. A typical resource needs about 20 steps, so size alone never exhausts the budget.
 const STEPS_PER_RESOURCE: u64 = 2_000;
 /// Extra working memory granted for each resource, in bytes.
 const BYTES_PER_RESOURCE: usize = 2 << 10;
@@ -63,7 +62,8 @@ pub enum Exhausted {
          the stack"
     )]
     Expansion(usize),
-    /// The [`Allowance`](crate::Allowance) refused more memory.
+    /// The caller's memory callback, [`Allowance`](crate::Allowance), denied a request for more
+    /// memory.
     #[error("there is not enough free memory to evaluate the template")]
     OutOfMemory,
     /// [`Budget::cancel`] was called.
@@ -94,8 +94,8 @@ struct Shared {
 struct Usage {
     steps_left: u64,
     live: LiveUsage,
-    /// Total bytes that the `Limits::memory` callback has approved so far. At least the peak of
-    /// `live.bytes`.
+    /// Bytes that this budget has reserved through the `Limits::memory` callback. The reservation
+    /// never shrinks, so it covers the peak of `live.bytes`.
     reserved_bytes: usize,
     exhausted: Option<Exhausted>,
 }
@@ -172,8 +172,11 @@ fn with_current<T>(read: impl FnOnce(&Budget) -> T) -> Option<T> {
     CURRENT.with_borrow(|current| current.as_ref().map(read))
 }
 
-/// Calls `apply` to add work or memory to the usage of the current thread's budget. After a failure
-/// or a cancellation, every later call returns the same error. Succeeds if no budget is installed.
+/// Records work or memory in the current thread's budget. `apply` updates the counters, and fails
+/// if a limit is exceeded.
+///
+/// Once a limit is exceeded or the budget is cancelled, every later call returns the same error.
+/// Always succeeds on a thread without a budget.
 fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> ChargeResult {
     let charged = with_current(|budget| {
         let mut usage = budget.usage();
@@ -191,9 +194,11 @@ fn charge(apply: impl FnOnce(&mut Usage, &Limits) -> Result<(), Exhausted>) -> C
 /// The result of counting work or memory against the budget.
 pub type ChargeResult = Result<(), Exhausted>;
 
-/// Runs `job`, typically a whole compilation or evaluation, under the current thread's budget.
-/// Creates a budget from `limits` if the thread has none. When `job` returns, its memory and
-/// resource counts are released, but its steps remain spent.
+/// Runs `job`, such as a compilation, and charges its work to the current thread's budget. If the
+/// thread has no budget, creates a budget from `limits`.
+///
+/// When `job` returns, the memory and resources that it used no longer count against the budget.
+/// The steps that it spent still count.
 pub fn metered<T>(limits: &Limits, job: impl FnOnce() -> T) -> T {
     let Some(budget) = with_current(Budget::clone) else {
         return Budget::new(limits).run(|| metered(limits, job));
@@ -215,7 +220,8 @@ pub fn exhausted() -> Option<Exhausted> {
     with_current(Budget::exhausted).flatten()
 }
 
-/// Charges `steps` to the current budget. `spend(0)` only checks for exhaustion and cancellation.
+/// Deducts `steps` units of work from the current thread's budget. Fails if the budget is exhausted
+/// or cancelled, so `spend(0)` serves as a check.
 pub fn spend(steps: usize) -> ChargeResult {
     charge(|usage, limits| {
         let left = usage.steps_left.checked_sub(steps as u64);
@@ -238,13 +244,16 @@ pub fn credit(steps: u64) {
     });
 }
 
-/// Raises the current budget's step limit by `STEPS_PER_RESOURCE`.
+/// Grants the current thread's budget `STEPS_PER_RESOURCE` more units of work, so that the limit
+/// grows with the number of resources.
 pub fn credit_resource() {
     credit(STEPS_PER_RESOURCE);
 }
 
-/// Records that `count` resources are about to be compiled, and enforces the expansion limit.
-/// `expanded` is true for the resources of a nested template or group.
+/// Counts `count` resources against the budget before they are compiled.
+///
+/// Pass `expanded` if the resources come from a nested template or group. Fails if the total of
+/// such resources exceeds `Limits::expanded_resources`.
 pub fn admit(count: usize, expanded: bool) -> ChargeResult {
     charge(|usage, limits| {
         let live = &mut usage.live;
@@ -259,7 +268,8 @@ pub fn admit(count: usize, expanded: bool) -> ChargeResult {
     })
 }
 
-/// Fails if expanding `count` more resources would exceed the expansion limit.
+/// Checks that nested templates and groups may add `count` more resources without exceeding
+/// `Limits::expanded_resources`. Does not count the resources as used.
 pub fn check_expansion(count: usize) -> ChargeResult {
     charge(|usage, limits| {
         match usage.live.expanded.saturating_add(count) > limits.expanded_resources() {
@@ -278,12 +288,14 @@ pub fn retain(bytes: usize) -> ChargeResult {
     })
 }
 
-/// Checks that a temporary allocation fits in the budget.
+/// Fails if allocating `bytes` more would exceed the memory limit. The bytes are not counted as in
+/// use, so use this for short-lived allocations.
 pub fn probe(bytes: usize) -> ChargeResult {
     charge(|usage, limits| usage.reserve(bytes, limits).map(drop))
 }
 
-/// Checks that the budget has room for the values that parsing or splitting `text` would produce.
+/// Estimates the memory needed to parse `text` as JSON or to split it at commas, and fails if that
+/// would exceed the budget.
 pub fn probe_values_in(text: &str) -> ChargeResult {
     /// Estimated bytes per value, counting both its JSON and its `Value` representation.
     const VALUE_BYTES: usize = 200;
@@ -326,7 +338,8 @@ pub fn enter_condition() -> Result<ConditionLevel, String> {
     }
 }
 
-/// A guard that decrements the condition nesting depth when dropped.
+/// Marks that a template condition is being evaluated. The budget counts these guards to limit how
+/// deeply conditions nest. Dropping the guard decrements the count.
 #[must_use]
 pub struct ConditionLevel;
 
@@ -357,9 +370,10 @@ impl Usage {
     }
 }
 
-/// Gives access to the current budget's cache of type `C`, which is created on first use and
-/// dropped with the budget. Returns `None` if no budget is running. `access` must not call this
-/// function again.
+/// Calls `access` with a cache that lives as long as the current thread's budget. Each type `C` has
+/// a single cache, created on first use.
+///
+/// Returns `None` if the thread has no budget. `access` must not call this function again.
 pub(crate) fn with_cache<C: Any + Default + Send, T>(
     access: impl FnOnce(&mut C) -> T,
 ) -> Option<T> {

@@ -33,8 +33,8 @@ pub struct Compiled {
     pub outputs: Vec<CompiledOutput>,
     /// Resource renames from the `moved` section.
     pub moved: Moved,
-    /// Nested templates and groups that cannot be expanded yet. Their existing resources must be
-    /// retained.
+    /// Nested templates and groups whose contents depend on values that are not known yet. Their
+    /// resources are missing from this result, but must not be deleted from the stack.
     pub awaiting: Vec<String>,
     /// Custom parameter constraints that the caller must check.
     pub custom_checks: Vec<CustomCheck>,
@@ -75,13 +75,16 @@ pub struct CustomCheck {
     pub value: Json,
     /// Whether the value must be masked in all output.
     pub hidden: bool,
-    /// Location at which to report an unknown constraint.
+    /// A problem that points at the constraint's declaration in the template. Used to report that
+    /// the constraint's name is unknown.
     pub declared: Problem,
-    /// Location at which to report a value that violates the constraint.
+    /// A problem that points at the place where the parameter's value was given. Used to report
+    /// that the value violates the constraint.
     pub given: Problem,
 }
 
-/// A template without its resources.
+/// The sections of a template other than `resources`, such as the parameters, conditions and
+/// outputs. Each resource is stored separately.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Head {
     /// The template's version, description, parameter schema and groups, conditions and outputs, as
@@ -94,7 +97,8 @@ pub struct Head {
     pub written: String,
 }
 
-/// Returns the `language` in the text of a [`Head`], or `None` for a HOT template.
+/// Returns the template's language, given the JSON text of its [`Head`]. Returns `None` for a Heat
+/// Orchestration Template (HOT), which has no `language` field.
 pub fn head_language(text: &str) -> Option<String> {
     // If present, `language` is the first key. Checking the prefix avoids parsing the whole head,
     // which can be large.
@@ -123,15 +127,15 @@ pub struct Fragment {
     pub parameters: Vec<String>,
     /// Included files, sorted by path.
     pub files: Vec<FileContent>,
-    /// The encoded metadata, for [`crate::Evaluator::evaluate_output`], or empty if the
-    /// resource has no metadata. The resource depends on every resource that its metadata
-    /// references.
+    /// The resource's compiled `metadata` section, or empty if absent. Evaluate it with
+    /// [`crate::Evaluator::evaluate_output`]. A reference in the metadata creates a dependency, as
+    /// a reference in a property does.
     pub metadata: Vec<u8>,
     /// Whether the resource is a nested template or group, even an empty one.
     pub nests: bool,
 }
 
-/// A file that a fragment includes.
+/// A file that a template includes, for example with `get_file`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct FileContent {
     /// The path as written in the template.
@@ -151,10 +155,11 @@ pub struct Definition {
     pub body: Vec<u8>,
     /// The attributes and ids of other resources that the body references. Sorted and deduplicated.
     pub references: Vec<Reference>,
-    /// Resources that must converge before this one, in addition to those in `references`. Sorted
-    /// and deduplicated. Resources without a definition are left out.
+    /// Dependencies other than those in `references`: resources that must be up to date before this
+    /// resource. Sorted and deduplicated. Excludes resources that a condition has disabled.
     pub depends_on: Vec<String>,
-    /// Settings that are never sent to a provider.
+    /// Settings that control how Anneal manages the resource, such as its deletion policy.
+    /// Providers never see these settings.
     pub meta: Arc<Meta>,
 }
 
@@ -181,19 +186,21 @@ pub struct Meta {
     pub deletion_policy: DeletionPolicy,
     /// The order of creation and deletion in a replacement.
     pub replacement_policy: ReplacementPolicy,
-    /// Placement constraints for a host-bound resource.
+    /// Restricts the machines on which the resource may be created. Applies to resources that live
+    /// on a specific host, such as files and processes.
     pub placement: Placement,
     /// The drift policy, or `None` to use the stack's policy.
     pub drift: Option<DriftPolicy>,
     /// Whether deletion and replacement are forbidden.
     pub protect: bool,
-    /// Whether deleting or replacing the object needs consent, or `None` for the type's default.
+    /// Whether the object holds data, so that deleting or replacing it needs the operator's
+    /// approval. `None` uses the default of the resource type.
     pub stateful: Option<bool>,
     /// Whether drift repair may delete or replace a stateful object, or `None` to use the stack's
     /// option.
     pub allow_destructive_repair: Option<bool>,
-    /// The properties that are ignored after the create, as JSON pointers. The empty pointer
-    /// selects all properties.
+    /// Properties whose changes are ignored once the resource exists, as JSON pointers. The empty
+    /// pointer means all properties.
     pub ignore_changes: BTreeSet<Arc<str>>,
     /// Timeout of a provider call in milliseconds, or `None` for the provider's default.
     pub timeout_ms: Option<u64>,

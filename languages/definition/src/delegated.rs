@@ -5,8 +5,10 @@ use serde_json::{Value as Json, json};
 
 use crate::definition::ParameterValues;
 
-/// Name of the hidden parameter that stores the delegated credentials. The parameters for provider
-/// secrets have the same prefix, but end with a digest, so the names cannot collide.
+/// Name of the hidden stack parameter that holds the credentials with which the stack acts on a
+/// user's behalf.
+///
+/// Provider secrets use names of the form `$provider.DIGEST`, which cannot collide with this name.
 pub const NAME: &str = "$provider.delegated";
 /// Key of the credentials in a provider's configuration.
 pub const KEY: &str = "delegated";

@@ -61,7 +61,7 @@ pub struct EvaluatedOutput {
     pub sensitive: Vec<String>,
 }
 
-/// An error that occurred while evaluating a body.
+/// An error while evaluating the function calls in a compiled resource or output.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum EvaluateError {
     /// A referenced attribute or id is not known yet.

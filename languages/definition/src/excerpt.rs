@@ -2,9 +2,10 @@
 
 use crate::problem::Position;
 
-/// The boundaries of the resources in a source, found without parsing the source.
+/// A template's text, split into its resources without running the parser.
 ///
-/// A layout is only a guess until [`ExcerptContext::start`] confirms the names and positions.
+/// The split may be wrong. Rely on it only after [`ExcerptContext::start`] has compared it with the
+/// names and positions that the parser found.
 #[derive(Debug, Default)]
 pub struct SourceLayout<'t> {
     /// The text before the first entry.
@@ -13,13 +14,16 @@ pub struct SourceLayout<'t> {
     pub entries: Vec<SourceEntry<'t>>,
     /// The text after the last entry.
     pub suffix: &'t str,
-    /// The sections outside the resource list (in `prefix` and `suffix`) that can affect how a
-    /// resource compiles.
+    /// The template sections, other than `resources`, that can affect how any resource compiles.
+    /// Each is a slice of `prefix` or `suffix`.
     pub shared: Vec<&'t str>,
-    /// Text that is inserted where an excerpt omits entries. The marker ends the preceding value,
-    /// so that the whitespace that replaces the entries is not parsed as part of that value.
+    /// Text to insert where resources are left out of the source.
+    ///
+    /// An omitted resource is replaced by whitespace. Without this marker, the parser could read
+    /// that whitespace as part of the preceding value.
     pub gap_marker: &'static str,
-    /// The length to which an excerpt is padded, for parsers that treat short documents specially.
+    /// Minimum length of the source after resources were left out. A shorter text is padded,
+    /// because the parser may treat short documents differently.
     pub min_excerpt_bytes: usize,
 }
 
@@ -32,7 +36,8 @@ pub struct SourceEntry<'t> {
     pub text: &'t str,
     /// The position of the key.
     pub position: Position,
-    /// Whether every excerpt must contain the entry. Always set for the first and the last entry.
+    /// Whether this resource must always be parsed, even when unchanged resources are left out of
+    /// the source. Always `true` for the first and the last resource.
     pub is_required: bool,
 }
 
@@ -60,8 +65,10 @@ impl SourceLayout<'_> {
         text
     }
 
-    /// Checks the layout against a parsed excerpt. Returns whether the parsed resource `keys` have
-    /// exactly the names and positions of the entries at the indices in `included`.
+    /// Verifies that this layout split the source correctly.
+    ///
+    /// `included` lists the entries that were passed to the parser, and `keys` yields the resources
+    /// that the parser found. Returns whether their names and positions are identical.
     pub fn matches<'k>(
         &self,
         included: &[usize],
@@ -75,8 +82,8 @@ impl SourceLayout<'_> {
 }
 
 fn pad(text: &mut String, byte: &str, count: usize) {
-    /// Padding is appended in chunks of this size, which is faster than appending single bytes and
-    /// needs no large temporary string.
+    /// Append the padding in blocks. Appending byte by byte is slow, and building all the padding
+    /// at once needs a large temporary string.
     const BLOCK_BYTES: usize = 4096;
     let block = byte.repeat(count.min(BLOCK_BYTES));
     text.reserve(count);
@@ -86,38 +93,43 @@ fn pad(text: &mut String, byte: &str, count: usize) {
     text.push_str(&block[..count % BLOCK_BYTES]);
 }
 
-/// Describes a resource that is omitted from an excerpt, in enough detail to compile references to
-/// the resource.
+/// A resource that was left out of the source for an incremental compilation. Holds just enough
+/// information to compile references to that resource.
 #[derive(Clone, Copy, Debug)]
 pub enum OmittedResource<'a> {
-    /// The resource's condition is false.
+    /// The template declares the resource, but its `condition` is false, so the resource is not
+    /// created.
     Disabled,
-    /// The resource has this resolved type.
+    /// The resource is enabled. Holds its type name, after resolving any alias from the
+    /// environment.
     Defined(&'a str),
 }
 
-/// Supports a front end that compiles an excerpt, which is a source with unchanged resources
-/// omitted. The front end uses this trait to look up the omitted resources, and to report which
-/// resources later excerpts may omit. A complete source is treated as an excerpt that omits
-/// nothing.
+/// Callbacks for compiling an *excerpt*, which is a template with its unchanged resources left out.
+///
+/// The compiler uses this trait to look up the missing resources, and to report which resources may
+/// be left out next time. A complete template is handled as an excerpt with no missing resources.
 pub trait ExcerptContext {
-    /// Returns whether any resource is omitted.
+    /// Returns `true` if some resources were left out of the source that is being compiled.
     fn is_partial(&self) -> bool;
 
-    /// Returns `None` unless the resource `name` is omitted.
+    /// If the resource `name` was left out of the source that is being compiled, returns the
+    /// information needed to compile references to it. Returns `None` otherwise.
     fn omitted(&self, name: &str) -> Option<OmittedResource<'_>>;
 
     /// Returns the names of all resources in source order, for spelling suggestions.
     fn names(&self) -> Box<dyn Iterator<Item = &str> + '_>;
 
-    /// Receives the names and positions of the parsed resources in `keys`, and the normalized text
-    /// of the sections that affect all resources in `shared`.
+    /// Called by the compiler after parsing. `keys` yields the name and position of each parsed
+    /// resource. `shared` is the normalized text of the sections that affect every resource.
     ///
-    /// The front end calls this method only if every resource can be compiled from its own source,
-    /// the shared sections and the types of the other resources.
+    /// The call is made only if resources can be compiled separately. Each resource must need only
+    /// its own source, the shared sections, and the types of the other resources.
     fn start(&self, shared: &str, keys: &mut dyn Iterator<Item = (&str, Position)>);
 
-    /// Prevents later excerpts from omitting the resource at `position`. Called if compiling the
-    /// resource looked up a name that is not among its dependencies.
+    /// Marks the resource at `position` to be recompiled every time, even if its source is
+    /// unchanged.
+    ///
+    /// Called when compiling the resource looked up a name that is not among its dependencies.
     fn pin(&self, position: Position);
 }

@@ -15,12 +15,15 @@ use crate::locate::Locator;
 use crate::nested::{DeployedGroups, NestedView};
 use crate::problem::Problems;
 
-/// The run-time part of a template language, which evaluates the function calls left in a compiled
-/// body.
+/// Evaluates the template functions that the compiler could not, such as `get_attr` on a resource
+/// that did not exist yet.
 ///
-/// The body encoding is language-neutral, but each language defines its own functions. Code that
-/// only applies or refreshes resources needs just this trait, not the compiler. Implementations
-/// must be deterministic, because every cluster member evaluates the same bodies.
+/// All template languages compile to the same encoding, but each has its own functions and
+/// therefore its own evaluator. Applying and refreshing resources needs only this trait, not the
+/// compiler.
+///
+/// Implementations must be deterministic, because every cluster member evaluates the same
+/// definitions.
 pub trait Evaluator: Send + Sync {
     /// Evaluates the properties of a resource.
     ///
@@ -59,9 +62,10 @@ pub trait Evaluator: Send + Sync {
         None
     }
 
-    /// Evaluates a parameter or output of a nested template. `body` may reference nested templates
-    /// and groups whose definitions are available only in the inspection result `inside`. `values`
-    /// supplies the ids and attributes of the stack's deployed resources.
+    /// Evaluates `body`, a compiled parameter or output of a nested template.
+    ///
+    /// References to deployed resources are resolved through `values`. References to other nested
+    /// templates and groups are resolved through `inside`, which holds their definitions.
     ///
     /// # Errors
     ///
@@ -82,10 +86,11 @@ pub trait Evaluator: Send + Sync {
 /// identified by the digest of its body. The default methods suit a language without nested
 /// templates or groups.
 pub trait Frontend: Evaluator {
-    /// Compiles a whole source. `deployed` describes the existing group members of the stack that
-    /// is being updated.
+    /// Compiles a complete template. When a stack is updated, `deployed` tells the compiler which
+    /// resources its groups currently contain.
     ///
     /// # Errors
+    ///
     /// Returns all problems in the source, up to [`Limits::problems`].
     fn compile(
         &self,
@@ -107,14 +112,16 @@ pub trait Frontend: Evaluator {
         self.compile(input, deployed).map(Incremental::from)
     }
 
-    /// Splits `source` into resources, so that the planner can compile an
-    /// [excerpt](crate::excerpt). Returns `None` if the source must be compiled as a whole.
+    /// Finds where each resource begins and ends in `source`. The planner uses these boundaries to
+    /// compile an [excerpt](crate::excerpt), a copy of the source that omits unchanged resources.
+    /// Returns `None` if the whole source must be compiled.
     fn layout<'t>(&self, _source: &'t str, _limits: &Limits) -> Option<SourceLayout<'t>> {
         None
     }
 
-    /// Returns whether `patch` can affect resources that it does not name. If so, the planner calls
-    /// [`Self::patched`] and [`Self::compile`] instead of [`Self::compile_patch`].
+    /// Returns whether `patch` requires recompiling the whole stack, because it may affect
+    /// resources that it does not mention. If so, the planner calls [`Self::patched`] and
+    /// [`Self::compile`] instead of [`Self::compile_patch`].
     fn needs_whole(
         &self,
         patch: SourceText<'_>,
@@ -130,9 +137,9 @@ pub trait Frontend: Evaluator {
     /// Returns all problems in the patch, up to [`Limits::problems`].
     fn compile_patch(&self, input: &PatchInput<'_>) -> Result<CompiledPatch, Problems>;
 
-    /// Applies a patch and new parameter values to the stored source, and returns the complete
-    /// patched source. The planner passes the empty patch `{}` to recompile a stack without
-    /// changing it.
+    /// Returns the stack's complete template after applying `patch` and the new `parameters` to the
+    /// stored version. The empty patch `{}` yields the template unchanged, which the planner uses
+    /// to recompile a stack.
     ///
     /// # Errors
     ///
@@ -145,8 +152,9 @@ pub trait Frontend: Evaluator {
         limits: &Limits,
     ) -> Result<PatchedTemplate, Problems>;
 
-    /// Reassembles a source from the stored head and the name and text of each fragment. Compiling
-    /// the result yields the same definitions again.
+    /// Rebuilds a template from the pieces in which it is stored. `head` is the template without
+    /// its resources, and `fragments` yields each resource's name and source. The result compiles
+    /// to the same definitions as the original.
     ///
     /// # Errors
     ///
@@ -165,11 +173,12 @@ pub trait Frontend: Evaluator {
     /// positions.
     fn locator(&self, source: &str, limits: &Limits) -> Box<dyn Locator>;
 
-    /// Prepares the parameter `values` of an earlier revision for a rollback, by copying from
-    /// `present` the state that must not be rolled back, such as rotated provider credentials.
+    /// Preserves the parameters that a rollback must not revert, such as rotated provider
+    /// credentials. Copies them from the current parameters, `present`, into the restored
+    /// parameters, `values`.
     ///
-    /// `texts` holds the head and the environment of the earlier revision, and `has_resource`
-    /// reports whether that revision declares a resource.
+    /// The other arguments describe the restored revision. `texts` holds its template without
+    /// resources, and its environment. `has_resource` tells whether it declares a resource.
     fn keep_across_rollback(
         &self,
         values: &mut ParameterValues,
@@ -178,13 +187,15 @@ pub trait Frontend: Evaluator {
         has_resource: &dyn Fn(&str) -> bool,
     );
 
-    /// Returns whether resources of this type expand to other resources.
+    /// Returns whether the type is a nested template or a group, which the compiler replaces with
+    /// the resources inside it.
     fn nests(&self, _type_name: &str) -> bool {
         false
     }
 
-    /// Compiles `input` again and returns the nested template or group that `resource` expands to,
-    /// or `None` if the resource does not expand.
+    /// Returns the contents of the nested template or group named `resource`, such as its
+    /// parameters and outputs. These are not stored, so `input` is compiled again. Returns `None`
+    /// for an ordinary resource.
     ///
     /// # Errors
     ///
@@ -193,15 +204,18 @@ pub trait Frontend: Evaluator {
         Ok(None)
     }
 
-    /// Returns the total pause time, in milliseconds, of the longest rolling update that is
-    /// triggered by changing the parameters from `before` to `values`.
+    /// Computes how long rolling updates will pause between batches if the parameters change from
+    /// `before` to `values`. Returns the largest total pause of any group, in milliseconds.
     fn longest_pause_ms(&self, _values: &ParameterValues, _before: &ParameterValues) -> u64 {
         0
     }
 
-    /// Adds the error message `why` to the body of a nested template or group that could not be
-    /// expanded with its latest property values. The resource fails with that message until its
-    /// contents are up to date. Returns `None` for other kinds of resource.
+    /// Records that a nested template or group could not be expanded into resources with its latest
+    /// property values.
+    ///
+    /// Returns a copy of the encoded definition `body` that carries the error message `why`. The
+    /// resource fails with that message until its contents are up to date. Returns `None` for any
+    /// other kind of resource.
     fn refusing(&self, _body: &[u8], _why: &str) -> Option<Vec<u8>> {
         None
     }

@@ -45,8 +45,9 @@ impl DependencyGraph {
             *self = all;
             return vec![true; pairs.len()];
         }
-        // Adding all pairs would create a cycle. A cycle lies within a single strongly connected
-        // component, so only the pairs within a component need to be checked individually.
+        // Some of the new edges in `pairs` would create a cycle. An edge between two strongly
+        // connected components cannot be part of a cycle, so add those edges directly. Check the
+        // remaining edges individually.
         let mut component = vec![0_u32; all.graph.node_count()];
         for (number, members) in (0..).zip(kosaraju_scc(&all.graph)) {
             members.iter().for_each(|at| component[at.index()] = number);
@@ -136,11 +137,12 @@ impl DependencyGraph {
     }
 }
 
-/// Maximum number of edges to visit when checking which pairs would create a cycle. Reaching the
-/// limit takes a few tenths of a second.
+/// Maximum number of edges that `add_acyclic` visits while checking new dependencies for cycles.
+/// Visiting this many takes a few tenths of a second.
 const MAX_SEARCH_STEPS: usize = 20_000_000;
 
-/// Reachability search within a strongly connected component.
+/// Reusable state for checking whether a new dependency would create a cycle. Each search stays
+/// within a single strongly connected component.
 struct ReachabilitySearch<'x> {
     component: &'x [u32],
     /// For each node, the sequence number of the last search that visited it.

@@ -1,12 +1,13 @@
-//! The result of a compilation that may leave out the resources that have not changed.
+//! Types for incremental compilation, which skips the resources that are unchanged since the
+//! previous compilation.
 
 use std::any::Any;
 use std::sync::Arc;
 
 use crate::definition::Compiled;
 
-/// A front end's private record of a compilation, from which the next compilation can tell which
-/// resources are unchanged.
+/// Data that a compiler saves so that its next run can skip unchanged resources. Only the compiler
+/// that created the data can interpret it.
 pub trait CompileIndex: Any + Send + Sync {
     /// Returns the estimated memory usage in bytes.
     fn bytes(&self) -> usize;
@@ -17,10 +18,12 @@ pub struct Incremental {
     /// The compiled stack. Resources that are unchanged since the earlier compilation may be
     /// omitted; everything else is the same as after a full compilation.
     pub compiled: Compiled,
-    /// The sorted names of the earlier compilation's resources that are no longer declared, or
-    /// `None` if `compiled` lists all resources.
+    /// Sorted names of the resources that were removed from the template since the previous
+    /// compilation. `None` if no resource was skipped, in which case `compiled` has the complete
+    /// list.
     pub removed: Option<Vec<String>>,
-    /// The index for the next compilation, or `None` if no resource can be reused.
+    /// Data that lets the next compilation recognize and skip unchanged resources. `None` if the
+    /// next compilation cannot skip any.
     pub index: Option<Arc<dyn CompileIndex>>,
 }
 

@@ -13,22 +13,24 @@ pub struct Limits {
     pub text_bytes: usize,
     /// Maximum size of a scalar, an included file or a string returned by a function, in bytes.
     pub scalar_bytes: usize,
-    /// Maximum nesting depth of lists and maps. Parsing and folding recurse to this depth.
+    /// Maximum nesting depth of lists and maps in a template. Bounds the recursion of the parser
+    /// and of constant folding.
     pub nesting: usize,
     /// Maximum number of nodes that expanding YAML aliases may add to a document.
     pub alias_nodes: usize,
     /// Maximum bytes of scalars that expanding YAML aliases may add to a document.
     pub alias_bytes: usize,
-    /// Maximum size of a compiled definition in bytes. A definition is never split for replication.
+    /// Maximum size of a single resource's compiled definition, in bytes. A definition is always
+    /// replicated in one piece.
     pub definition_bytes: usize,
-    /// Maximum combined size of a resource's definition and source in bytes, excluding files. The
-    /// two are replicated together.
+    /// Maximum size of a resource's compiled definition plus its source text, in bytes. The limit
+    /// covers both because they are replicated together. Included files do not count.
     pub resource_bytes: usize,
     /// Maximum total size of a template's compiled definitions, in bytes.
     pub compiled_bytes: usize,
-    /// Maximum total size, in bytes, of everything substituted into one definition or output:
-    /// files, parameters, attributes and function results. Needed because a short template can
-    /// reference a large file thousands of times.
+    /// Maximum number of bytes that references may pull into a single resource or output. Counts
+    /// included files, parameters, attributes and function results. Without this limit, a short
+    /// template could include a large file thousands of times.
     pub gathered_bytes: usize,
     /// Maximum length of a list returned by a function. `repeat` multiplies the lengths of its
     /// inputs.
@@ -36,12 +38,12 @@ pub struct Limits {
     /// Maximum number of steps spent on finding implicit dependencies. Each dependency found counts
     /// as a step.
     pub implicit_dependencies: usize,
-    /// Base number of steps in a [`Budget`](crate::Budget). Each resource raises the limit further.
-    /// The default corresponds to about ten seconds of work.
+    /// Units of work that a [`Budget`](crate::Budget) allows for a template. A fixed amount is
+    /// added for each resource. The default corresponds to about ten seconds.
     pub steps: u64,
-    /// Base memory limit for intermediate values in a [`Budget`](crate::Budget), in bytes. Each
-    /// resource raises the limit further. Syntax trees and compiled definitions have their own
-    /// limits.
+    /// Memory that a [`Budget`](crate::Budget) allows for intermediate values while evaluating a
+    /// template, in bytes. A fixed amount is added for each resource. Syntax trees and compiled
+    /// definitions have separate limits.
     pub working_bytes: usize,
     /// Maximum number of problems to list. Further problems are only counted.
     pub problems: usize,
@@ -95,9 +97,10 @@ impl Limits {
     /// and must fit on a default-sized thread stack.
     pub const MAX_NESTING: usize = 1024;
 
-    /// Returns the maximum total number of resources in a stack's nested templates and groups. This
-    /// is twice [`resources`](Self::resources), because a group member that is itself a template is
-    /// counted in addition to the resources inside it.
+    /// Returns the limit on the total number of resources inside nested templates and groups.
+    ///
+    /// The limit is twice [`resources`](Self::resources). In a group of templates, each template
+    /// counts as a resource in addition to its contents.
     pub fn expanded_resources(&self) -> usize {
         self.resources.saturating_mul(2)
     }

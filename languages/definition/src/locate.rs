@@ -13,7 +13,9 @@ pub enum Step<'p> {
 
 /// Maps field paths to positions in one source text.
 pub trait Locator {
-    /// Returns the position of the value at `path`, or of its closest ancestor that appears in the
-    /// source. Returns `None` if fewer than `needed` leading steps of the path exist in the source.
+    /// Returns the source position of the field at `path`.
+    ///
+    /// If the field is missing, returns the position of its closest ancestor. Returns `None` if
+    /// that ancestor's path has fewer than `needed` steps.
     fn find(&self, path: &[Step<'_>], needed: usize) -> Option<Position>;
 }

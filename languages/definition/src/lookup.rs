@@ -5,7 +5,8 @@ use std::borrow::Borrow;
 use std::collections::hash_map::{Entry, HashMap};
 use std::hash::Hash;
 
-/// A hash map without iteration.
+/// A `HashMap` that cannot be iterated, so that its random order cannot affect the compiler's
+/// output.
 #[derive(Debug)]
 pub struct LookupTable<K, V>(HashMap<K, V>);
 

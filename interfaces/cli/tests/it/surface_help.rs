@@ -29,8 +29,9 @@ fn help_matches_golden_file() {
     compare_with_golden("help.txt", &text);
 }
 
-/// The list is maintained by hand, so that updating the golden file cannot silently drop a
-/// subcommand. The `released` tests only cover subcommands of earlier releases.
+/// Checks the subcommands against a hand-written list. Other tests would miss a removed subcommand:
+/// the golden file can simply be regenerated, and the `released` tests know only the subcommands of
+/// earlier releases.
 #[test]
 fn all_expected_subcommands_exist() {
     for (group, subcommands) in [

@@ -39,8 +39,9 @@ impl RequestById {
     pub(super) async fn redirect(self, heat: &ApiState) -> Option<Response> {
         let call = Call::new(heat, &self.parts, self.project);
         call.require_cluster_admin("").await.ok()?;
-        // Check the caller's own project before searching the others. Usually the stack exists
-        // there, and the request failed only because one of its resources was not found.
+        // The request failed with "not found", but usually the stack exists and only a resource is
+        // missing. Check for the stack in the requested project before searching all other
+        // projects.
         if call.stack_by_id("", (self.stack_id, 0)).await.is_ok() {
             return None;
         }

@@ -29,8 +29,9 @@ pub(super) async fn add_nested_events(
         events.retain(|event| event.event.resource == *name);
         return Ok(events);
     }
-    // Paths that contain `//` belong to internal resources, which Heat clients must not see.
-    // Attribute their hook events to the enclosing nested stack, and drop their other events.
+    // Anneal generates internal helper resources, whose paths contain `//`. Hide their events from
+    // Heat clients. Hook events are the exception: report those as events of the enclosing nested
+    // stack.
     for event in events.iter_mut().filter(|event| event.is_hook_event()) {
         let resource = &mut event.event.resource;
         resource.truncate(resource.find("//").unwrap_or(resource.len()));
@@ -120,9 +121,10 @@ struct NestedEventBuilder {
     first_failure: Option<String>,
     /// The action in progress for each nested stack, keyed by the stack's path, such as `group/`.
     in_progress: BTreeMap<String, NestedAction>,
-    /// Paths of the nested stacks seen so far. Heat also shows each nested stack as a resource in
-    /// its parent. For these resources, the builder synthesizes events instead of using the
-    /// cluster's events.
+    /// Paths of the nested stacks seen so far.
+    ///
+    /// In Heat, a nested stack is also a resource of its parent. The builder generates the events
+    /// of these resources itself, and ignores the cluster's events for them.
     nested_paths: BTreeSet<String>,
     /// Resources that have had at least one event.
     resources: BTreeSet<String>,
@@ -150,9 +152,9 @@ impl NestedEventBuilder {
 
     /// Processes an event of the root stack.
     fn push_root_event(&mut self, mut heat_event: HeatEvent) {
-        // The cluster emits two events in the same log entry when a deletion starts, and both map
-        // to the same Heat state. Skip the second. (In earlier releases, the first event carried no
-        // action.)
+        // Drop an event that repeats the previous state within the same log entry. The start of a
+        // deletion produces two cluster events, which look identical to Heat clients. (In earlier
+        // releases, the first of the two had no action.)
         let previous = self
             .events
             .iter()
@@ -230,8 +232,8 @@ impl NestedEventBuilder {
             let state = HeatState::new(&nested_action.action, status);
             let failure = nested_action.failures.iter().next();
             let failure = failure.map(|(name, failure)| (name.as_str(), failure));
-            // The slot (sort offset) decreases with the nesting level, so that the end event of a
-            // nested stack sorts before that of its parent.
+            // An inner stack must finish before the stack that contains it. A deeper `level`
+            // therefore gets a smaller sort offset.
             self.emit_pair(
                 &path,
                 &nested_action.last_event,
@@ -317,8 +319,8 @@ mod tests {
         builder.push(event(1, "", "create", "in_progress"));
         builder.push(event(2, "g/0/a", "create", "complete"));
         builder.push(event(3, "g/1/a", "create", "complete"));
-        // A group normally has no resource of its own in the cluster. Here `g` has one, as happens
-        // when another resource references the group.
+        // An event for the group `g` itself. The cluster normally stores only a group's contents,
+        // but adds a resource for the group if another resource references it.
         builder.push(event(4, "g", "create", "complete"));
         builder.push(event(5, "", "create", "complete"));
         let expected = [

@@ -29,8 +29,8 @@ pub(super) async fn fetch_all(
     loop {
         let page = call.member.events().list(request.clone()).await;
         let page = page.map_err(ApiError::for_stack(&stack.name))?.into_inner();
-        // Keep the list of in-progress actions from the first page only. An action that ends during
-        // pagination may then appear twice, as in progress and as an event, but is never missed.
+        // Every page also lists the actions in progress. Use the first page's list. If an action
+        // ends while later pages are fetched, it may be reported twice, but it cannot be missed.
         in_progress.get_or_insert(page.under_way);
         all.extend(page.events);
         if page.next_page_token.is_empty() {
@@ -54,8 +54,11 @@ pub(super) enum Lookback<'a> {
     ),
 }
 
-/// Fetches and translates only the most recent events of the root stack, oldest first. Returns
-/// `None` if translating them requires the earlier history.
+/// Fetches only as many recent events as `lookback` needs, and returns them as Heat events, oldest
+/// first.
+///
+/// Returns `None` if an event cannot be converted without older events. The caller must then fetch
+/// the full history.
 pub(super) async fn fetch_recent(
     call: &Call,
     stack: &HeatStack,
@@ -89,8 +92,8 @@ pub(super) async fn fetch_recent(
         };
         let is_enough = match lookback {
             Lookback::To(position) => since <= position.0,
-            // Each cluster event yields at most two Heat events, so the events fetched so far
-            // cannot yield `count`. Skip translating them, and fetch another page.
+            // The caller wants `count` Heat events, and a cluster event yields at most two. Too few
+            // have been fetched, so fetch another page without translating this one first.
             Lookback::Count(count, ..) if events.len() * 2 < count => false,
             Lookback::Count(_, Some(before), _) if since > before.0 => false,
             Lookback::Count(count, _, is_wanted) => {
@@ -110,8 +113,10 @@ pub(super) async fn fetch_recent(
     }
 }
 
-/// Converts cluster `events`, which must be newest first, to Heat events. Drops the events before
-/// log index `since`, because their log entry may have been fetched only partially.
+/// Converts cluster `events`, given newest first, to Heat events.
+///
+/// Keeps only events from log index `since` onward. A page can end partway through the events of an
+/// older log entry, so those events may be incomplete.
 fn translate_since(events: &[v1::Event], since: u64) -> Vec<HeatEvent> {
     let mut translated = fan_out::expand_events(events.iter().rev().cloned().collect());
     translated.retain(|heat_event| heat_event.position.0 >= since);

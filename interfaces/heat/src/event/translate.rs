@@ -31,17 +31,18 @@ impl HeatEvent {
 /// numbers, so each must fit in 48 bits.
 pub(super) type EventPosition = (u64, u64);
 
-/// Number of sort positions (slots) reserved for each event. The spare positions let the
-/// synthesized start and end events of nested stacks sort directly before and after the event.
+/// Spacing between the sort keys of consecutive events. The gap leaves room to insert the generated
+/// start and end events of nested stacks directly before and after an event.
 pub(super) const SLOTS_PER_EVENT: u64 = 256;
-/// Offset of an event within its range of `SLOTS_PER_EVENT` sort positions. The event sits in the
-/// middle, so that the start events of enclosing nested stacks can sort before the event, and their
-/// end events after it.
+/// Each event owns a range of `SLOTS_PER_EVENT` sort keys, and uses the middle key itself. The
+/// lower keys are for the start events of enclosing nested stacks, and the higher keys for their
+/// end events.
 pub(super) const BASE_SLOT: u64 = SLOTS_PER_EVENT / 2;
-/// Number of resources whose events can be ordered when a stack-wide event, such as a suspend, is
-/// expanded into an event for each resource.
+/// A stack-wide action, such as suspend, is reported as an event for each resource. This is the
+/// number of distinct sort positions available for those events.
 const MAX_FAN_OUT: u64 = 1 << 20;
-/// A sequence number that sorts after all real events of a log entry.
+/// Events within a Raft log entry are ordered by sequence number. This number is higher than that
+/// of any real event, so an event that uses it sorts last.
 const LAST_SEQUENCE: u32 = (1 << 18) - 1;
 
 /// A single cluster event can expand into several Heat events. The variants list the kinds of these
@@ -201,8 +202,8 @@ fn event_state(event: &v1::Event) -> Option<HeatState> {
         "approval_required" => match &*event.code {
             "replacement_held" | "cascade_held" => HeatState::new("update", "failed"),
             "deletion_held" => HeatState::new("delete", "failed"),
-            // The action that awaits approval would repair drift. No update of the resource is
-            // pending, so report `CHECK_FAILED` instead of `UPDATE_FAILED`.
+            // Any other action that awaits approval is a drift repair. The user requested no
+            // update, so report `CHECK_FAILED` instead of `UPDATE_FAILED`.
             _ => HeatState::new("check", "failed"),
         },
         _ if is_rejected_signal(event) => HeatState::new("suspend", "complete"),

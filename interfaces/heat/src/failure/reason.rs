@@ -67,8 +67,8 @@ fn heat_text(problem: &Problem) -> Option<String> {
     })
 }
 
-/// Converts the field path of a reference to Heat's notation, which omits the trailing function
-/// name, such as `get_attr`.
+/// Formats the location of a reference as Heat does in error messages. For example,
+/// `resources.web.properties.ip.get_attr` becomes `web.Properties.ip`.
 fn reference_place(field: &str) -> String {
     let place = field.strip_prefix("resources.").unwrap_or(field);
     let function = place.rsplit('.').next().unwrap_or_default();

@@ -116,8 +116,8 @@ async fn merge_into_spec(
         let previous = field_or(spec, name, default);
         spec.insert(name.to_owned(), field_or(body, name, previous));
     }
-    // Store `status_reason` only if the request does not end the deployment. Otherwise,
-    // `apply_status` sends the reason as part of the signal.
+    // If the request reports a final status, `apply_status` delivers `status_reason` together with
+    // that status. Store the reason here only for other requests.
     let reason = body
         .get(REASON)
         .filter(|_| !has_final_status(body))
@@ -187,9 +187,8 @@ async fn apply_status(
         ..Default::default()
     };
     call.member.signals().send(request).await?;
-    // Reload the deployment before waiting for the signal to be processed. If the deployment had
-    // already ended, the signal has reopened it, but the stale copy would still satisfy
-    // `has_ended`.
+    // The signal reopens a deployment that had already ended. Reload the deployment first, or
+    // `has_ended` would see the old state and return before the signal is processed.
     let reloaded = find_deployment(call, &deployment.id).await?;
     poll_until(call, reloaded, Software::has_ended).await
 }

@@ -48,9 +48,11 @@ const STANDALONE: &str = "software";
 /// Name of the stack parameter that stores the client's API request. Used in the hidden stack that
 /// represents a software config or deployment created through the API.
 const SPEC_PARAMETER: &str = "asked";
-/// Name of the hidden stack parameter that stores a deployment's config if the config contains
-/// secrets. [`SPEC_PARAMETER`] then holds only the config's name, because users with the viewer
-/// role can read that parameter.
+/// Name of the masked stack parameter that holds a software deployment's config, if the config
+/// contains secrets.
+///
+/// A config is normally stored in [`SPEC_PARAMETER`], but any viewer can read that parameter. For a
+/// secret config, only the name is stored there.
 const SECRET_CONFIG: &str = "secret_config";
 
 /// Returns whether a software deployment's config contains secrets, and is therefore stored in the
@@ -183,8 +185,8 @@ async fn submit_standalone(
         body["template"]["parameters"][SECRET_CONFIG] = json!({ "type": "json", "hidden": true });
         match secret_config {
             Some(config) => body["parameters"][SECRET_CONFIG] = config,
-            // The update supplies no new secret config. Submit a patch, which keeps the current
-            // value of the omitted `SECRET_CONFIG` parameter.
+            // The request does not change the secret config. A full update would reset the omitted
+            // `SECRET_CONFIG` parameter, so send a patch, which keeps its value.
             None => mode = SubmitMode::Patch,
         }
     }

@@ -28,11 +28,11 @@ fn into_tree(resources: JsonObject) -> JsonObject {
     nested
 }
 
-/// Inserts a resource into the tree at `path`.
+/// Inserts a resource into the tree at `path`, such as `group/0/server`.
 ///
-/// Paths arrive in sorted order, so a nested stack is first inserted like an ordinary resource.
-/// When its first child arrives, the entry keeps only its `type`, because a nested stack has no
-/// physical object to adopt.
+/// `group` sorts before its children, so it was already inserted as an ordinary resource. Its first
+/// child turns that entry into a nested stack. Only `type` is kept, because a nested stack has no
+/// object of its own to adopt.
 fn insert_resource(level: &mut JsonObject, path: &str, mut resource: Value) {
     let Some((first, rest)) = path.split_once('/') else {
         if !level.contains_key(path) {

@@ -123,8 +123,8 @@ fn is_empty(section: &Value) -> bool {
     }
 }
 
-/// Rejects a file that differs from the root stack's file of the same name, because the change
-/// would also affect the other resources that use the file.
+/// Fails if an update of a nested stack would change any of the root stack's files. Nested stacks
+/// share those files, so the change would also affect other resources.
 fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     let differs = |file: &&Text| {
         let stored = export["files"][&file.name].as_str();
@@ -137,9 +137,11 @@ fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     })
 }
 
-/// Compares the `current` and `wanted` definitions of each resource in a resource group, and
-/// returns only the fields that differ. Resubmitting an unchanged value could overwrite a reference
-/// to another resource in the stored definition.
+/// Returns the fields that differ between `current` and `wanted`, for each resource of a resource
+/// group.
+///
+/// Unchanged fields must not be submitted. The stored definition may compute such a field from
+/// another resource, and the submitted value would overwrite that reference.
 fn changed_members(current: &Value, wanted: &Value) -> Result<JsonObject, ApiError> {
     let (current, wanted) = (entries(current), entries(wanted));
     if current.len() != wanted.len() || wanted.keys().any(|name| !current.contains_key(name)) {

@@ -100,12 +100,11 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
         .filter(|resource| with_nested || !resource.name.contains('/'));
     for resource in visible {
         let list = match &*resource.action {
-            // Report a possible replacement as a replacement. Heat has no category for uncertain
-            // changes, and assumes that a value that is not yet known will change.
+            // Whether this resource is replaced depends on a value that is not known yet. Heat has
+            // no "maybe" category and assumes that unknown values change, so report a replacement.
             _ if resource.may_be_replaced => "replaced",
-            // The update turns a nested stack into an ordinary resource of the same name. The plan
-            // lists a create, but the nested stack's resources are also deleted, so report a
-            // replacement.
+            // An ordinary resource takes over the name of a nested stack, whose resources are
+            // deleted. The plan calls this a create, but to a Heat client it is a replacement.
             "create" if !resource.nests && parents.contains(&*resource.name) => "replaced",
             "create" => "added",
             "update" | "take_back" => "updated",

@@ -46,8 +46,10 @@ async fn render_with_data(
     Ok(render_snapshot(snapshot, &state, &reason, export))
 }
 
-/// If the last action on `stack` was a snapshot, overwrites `stack.state` with the progress of
-/// saving the snapshot's data, and returns the status reason. Returns `None` otherwise.
+/// Makes `stack` report the progress of its snapshot, if its last action was to take a snapshot.
+///
+/// Sets `stack.state` from the progress of the volume backups and server images, and returns the
+/// status reason. Returns `None` after any other action.
 pub(super) async fn show_progress(
     call: &Call,
     stack: &mut HeatStack,
@@ -124,11 +126,11 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
     empty_response(StatusCode::NO_CONTENT)
 }
 
-/// Deletes a snapshot of a stack that is being deleted.
+/// Deletes a snapshot as part of deleting its stack.
 ///
-/// The snapshot's record is deleted before its volume backups and server images. Relying on the
-/// stack's deletion to remove the record is not enough: if that deletion failed, the stack would
-/// list a snapshot whose data is gone.
+/// Deletes the snapshot's record first, and then its volume backups and server images. Deleting the
+/// stack would remove the record too, but that step can fail. The stack would then list a snapshot
+/// without data.
 pub(super) async fn delete_with_stack(
     call: &Call,
     stack: &HeatStack,

@@ -1,8 +1,10 @@
-//! Saves and restores the data of a stack's volumes and servers.
+//! Saves and restores the data of a stack's volumes and servers, for stack snapshots.
 //!
-//! A snapshot itself only refers to a revision. Its volume backups and server images are the
-//! resources of a hidden *data stack*, so they are created and deleted with the same guarantees as
-//! any other object. As in Heat, resources of nested stacks are not saved.
+//! The snapshot record only names a revision of the stack. The data is saved as volume backups and
+//! server images. These are declared as the resources of a hidden *data stack*, so that Anneal
+//! creates and deletes them as reliably as any other resource.
+//!
+//! As in Heat, resources of nested stacks are not saved.
 
 use anneal_client::RequestId;
 use anneal_proto::v1;
@@ -264,10 +266,13 @@ pub(super) async fn restore(
         let Some(object) = existing.iter().find(|object| object.name == copy.name) else {
             continue;
         };
-        // Two cases require replacing the object instead of restoring it in place. First,
-        // `ignore_changes` may cover all properties, so that the new `restore` property would be
-        // ignored. Second, a volume with dependents may be attached, and Cinder cannot overwrite an
-        // attached volume.
+        // Replace the object if it cannot be restored in place.
+        //
+        // `is_ignored`: `ignore_changes` covers all properties, so the new `restore` property would
+        // have no effect.
+        //
+        // `may_be_attached`: a volume with dependents may be attached to a server, and Cinder
+        // cannot overwrite an attached volume.
         let is_ignored =
             !(declared["ignore_changes"].is_null() || declared["ignore_changes"].is_array());
         let may_be_attached = saved.source == VOLUME.source && !object.required_by.is_empty();

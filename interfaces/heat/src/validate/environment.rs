@@ -35,8 +35,10 @@ impl MergedEnvironment {
         merged
     }
 
-    /// Returns the merged environment as JSON. As in Heat, each template file that `template` uses
-    /// as a resource type is added to `resource_registry`, mapped to itself.
+    /// Returns the merged environment as JSON.
+    ///
+    /// If `template` uses a file as a resource type, such as `type: web.yaml`, adds `web.yaml:
+    /// web.yaml` to `resource_registry`, as Heat does.
     pub(super) fn render(&self, template: &Value) -> Value {
         let mut registry = self.registry.clone();
         registry.entry("resources").or_insert_with(|| json!({}));

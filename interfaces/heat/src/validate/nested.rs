@@ -23,8 +23,8 @@ const DESCRIPTION_BYTES: usize = 128 << 20;
 /// Estimated memory overhead of each resource or parameter in the response, in bytes, excluding its
 /// strings. Counts against `DESCRIPTION_BYTES`.
 const ENTRY_BYTES: usize = 1 << 10;
-/// Cost of examining a resource, in bytes of the `DESCRIPTION_BYTES` budget. Applies even to a
-/// resource without a nested template, so that the budget also bounds the work.
+/// Bytes charged against `DESCRIPTION_BYTES` for every resource visited, even if the visit
+/// allocates no memory. This charge makes the memory limit bound the running time too.
 const VISIT_BYTES: usize = 64;
 /// Resource types that create several copies of a resource, each with the property that defines the
 /// copied resource.

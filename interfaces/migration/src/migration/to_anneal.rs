@@ -23,9 +23,9 @@ impl Migration<'_> {
     pub async fn plan_import(&self, name: &str) -> Result<Plan, Error> {
         if let Some(backup) = self.unfinished(name, true)? {
             let id = backup.state.heat_id.as_deref().unwrap_or_default();
-            // An earlier migration was interrupted and left a backup of the stack's export. Resume
-            // from that backup only if Heat has begun to abandon the stack. Otherwise the stack may
-            // have changed since the backup, so start over.
+            // An interrupted migration left a backup. If Heat has already begun to abandon the
+            // stack, resume from the backup. If Heat still manages the stack, the backup may be
+            // outdated, so start over.
             let stack = self.heat.show(name, id).await?;
             if stack.is_none_or(|stack| stack.is_leaving()) {
                 return Ok(Plan::interrupted(name, backup));
@@ -162,9 +162,9 @@ impl Migration<'_> {
         self.backups.save(name, backup)?;
         match self.heat.abandon(name, &id).await {
             Ok(last) if last == exported => {}
-            // Heat's abandon response contains a final export, which differs from the backup: the
-            // stack changed just before it was abandoned. Heat offers no way to prevent this race.
-            // Save the final export, which is the only record of the change.
+            // Heat returns a final export when it abandons a stack. This export differs from our
+            // backup, so the stack changed at the last moment, which Heat offers no way to prevent.
+            // Replace the backup, because only the final export records that change.
             Ok(last) => {
                 backup.export = last;
                 self.backups.save(name, backup)?;
@@ -197,9 +197,9 @@ impl Migration<'_> {
             Some(found) if backup.state.adopted_id == Some(found.id) => {
                 (found.revision, self.retry_failed(name).await?)
             }
-            // A stack of this name exists, perhaps from an earlier adoption request whose response
-            // was lost. Repeat that request: Anneal returns the original response if the request
-            // created this stack, and rejects the request otherwise.
+            // Anneal already has a stack with this name. An interrupted run may have created the
+            // stack without seeing the response. Resend the request with the same id to find out.
+            // The request succeeds only if it created this stack.
             Some(_) => self.submit(name, backup).await?,
         };
         let mut follow = (self.client).follow(&stack, Goal::Converged { revision }, index);

@@ -29,9 +29,9 @@ impl Migration<'_> {
             let is_kept = |it: &v1::Stack| {
                 Some(it.id) == abandoned && it.action != "delete" && it.status != "deleting"
             };
-            // An earlier migration was interrupted and left a backup of the stack's export. Resume
-            // from that backup only if Anneal has begun to abandon the stack. Otherwise the stack
-            // may have changed since the backup, so start over.
+            // An interrupted migration left a backup. If Anneal has already begun to abandon the
+            // stack, resume from the backup. If Anneal still manages the stack, the backup may be
+            // outdated, so start over.
             if !stack.as_ref().is_some_and(is_kept) {
                 return Ok(Plan::interrupted(name, backup));
             }
@@ -217,9 +217,9 @@ impl Migration<'_> {
             (None, Some(found)) if found.stack_status.starts_with("CREATE_") => {
                 return Ok(Some("another stack has taken the name".to_owned()));
             }
-            // Heat has a stack with this name, but with a different template. The stack may be
-            // unrelated. Or an earlier run of this migration created the stack but lost the
-            // response, and the stack was updated afterwards. Let the operator decide.
+            // Heat has a stack with this name but a different template. That stack may be
+            // unrelated, or may be ours from an interrupted run and updated since. The two cases
+            // look the same, so let the operator decide.
             (None, Some(_)) => {
                 return Err(Error::refused(
                     format!(
@@ -255,9 +255,11 @@ impl Migration<'_> {
         }
     }
 
-    /// Returns whether an earlier run of this migration created the Heat stack `stack`, with the
-    /// response to its adoption request lost. Decides by comparing templates. Fails if the
-    /// templates match but the stack's last action is not an adoption.
+    /// Returns whether an interrupted run of this migration created `stack` in Heat. That run may
+    /// have sent the adopt request but never received the response.
+    ///
+    /// The stack is considered ours if its template matches the backup. Fails if the templates
+    /// match but Heat's last action was not an adoption, because ownership is then unclear.
     async fn is_own_adoption(&self, stack: &HeatStack, backup: &Backup) -> Result<bool, Error> {
         let template = self.heat.part(&stack.stack_name, &stack.id, "template");
         let is_same_template = template.await? == backup.export["template"];

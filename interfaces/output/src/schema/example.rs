@@ -19,8 +19,8 @@ pub(super) fn template(schema: &Value) -> String {
     let properties = array_field(schema, "properties");
     let mut given = required(properties);
     if given.is_empty() {
-        // Most objects are identified by `name`, or by a property named after the type, such as a
-        // bucket's `bucket`.
+        // The type has no required property, so show a property that names the object. This is
+        // usually `name`, or the type's own name, such as `bucket` for a bucket.
         let names = ["name", resource];
         let named = properties
             .iter()

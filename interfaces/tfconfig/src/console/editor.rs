@@ -25,7 +25,8 @@ struct Buffer {
     before: String,
     after: String,
     history: Vec<String>,
-    /// Number of entries that the user has gone back in `history`.
+    /// Position in `history` while the user browses earlier lines, counted back from the newest
+    /// line.
     recalled: usize,
 }
 
@@ -84,7 +85,7 @@ fn fitting(characters: impl Iterator<Item = char>, room: usize) -> String {
 }
 
 impl Buffer {
-    /// Applies a key, and returns the line if the key ends the line.
+    /// Handles a key press. Returns `Some` if the key ends the input of this line, as Enter does.
     fn press(&mut self, key: Key) -> Option<Line> {
         let was_empty = self.before.is_empty() && self.after.is_empty();
         match key {

@@ -2,9 +2,9 @@
 
 use anneal_hcl_syntax::MAX_SOURCE_BYTES;
 
-/// A construct that has been opened and not yet closed.
+/// An unclosed bracket, string, comment or heredoc in the console input.
 enum Open {
-    /// A bracket of any kind, or an interpolation.
+    /// An open `(`, `[` or `{`, or a string interpolation such as `${`.
     Bracket,
     Quote,
     Comment,
@@ -25,7 +25,7 @@ impl Input {
         !self.text.is_empty()
     }
 
-    /// Returns the lines so far, and starts a new expression.
+    /// Returns the text entered so far, and resets the buffer for the next expression.
     pub(super) fn take(&mut self) -> String {
         std::mem::take(self).text
     }
@@ -62,7 +62,8 @@ impl Input {
         }
     }
 
-    /// Reads the token at the start of `rest`, and returns its length.
+    /// Scans the next token of the console input, and updates the list of open brackets, quotes and
+    /// comments. Returns the number of bytes consumed from `rest`.
     fn step(&mut self, rest: &[u8]) -> usize {
         match (self.open.last(), rest) {
             (Some(Open::Comment), [b'*', b'/', ..]) => self.close(2),

@@ -12,7 +12,8 @@ use zip::ZipArchive;
 
 /// Maximum length of the target of a symbolic link, as on Linux.
 const LINK_MAX_BYTES: u64 = 4096;
-/// Allowance for the headers and the padding of each entry of a tar archive.
+/// Extra bytes per entry that a tar stream may use for headers and padding, on top of the size
+/// limit for file contents.
 const TAR_OVERHEAD_BYTES: u64 = 2048;
 
 /// Limits on the unpacked contents of an archive.
@@ -164,10 +165,11 @@ impl Writer<'_> {
         Ok(())
     }
 
-    /// Queues a symbolic link for creation, and fails if the link could lead out of the archive.
+    /// Records a symbolic link, to be created after all files. Fails if the link could point
+    /// outside the unpacked archive.
     ///
-    /// `..` is allowed only at the start of the target. In `a/../b`, `a` could be another link, so
-    /// the destination cannot be checked from the path alone.
+    /// The target may contain `..` only at its start. A target such as `a/../b` cannot be checked,
+    /// because `a` may itself be a link.
     fn link(&mut self, name: &Path, target: &Path) -> io::Result<()> {
         let path = self.place(name)?;
         let is_name = |component: &Component<'_>| matches!(component, Component::Normal(_));

@@ -27,11 +27,14 @@ const REDIRECTIONS_MAX: usize = 5;
 pub(super) struct Fetcher {
     runtime: Handle,
     environment: BTreeMap<OsString, OsString>,
-    /// Created on first use, so that a configuration without registry modules reads no settings.
+    /// The HTTP client for module registries. Created on first use, so that Terraform's CLI
+    /// settings are read only if needed.
     client: Option<ModuleClient>,
-    /// The versions of each registry module, with their spelling in the registry.
+    /// Cache of the available versions of each registry module. Each parsed version maps to the
+    /// exact string that the registry uses.
     versions: BTreeMap<String, BTreeMap<Version, String>>,
-    /// The directory and subdirectory of each package installed in this run, by address.
+    /// The repositories and archives that this run has already downloaded, by source address. Each
+    /// value holds the download's directory and the module's subdirectory within it.
     installed: BTreeMap<String, (PathBuf, String)>,
 }
 
@@ -84,11 +87,11 @@ impl Fetcher {
         Ok((version, remote_source(&location.map_err(describe)?)?))
     }
 
-    /// Fetches a package into the new directory `to`, and returns the module's subdirectory within
-    /// the package, as selected by the source address and any redirections.
+    /// Downloads the repository or archive of `source` into the new directory `to`. Returns the
+    /// module's subdirectory within the download, which a redirect may have changed.
     ///
-    /// The caller later moves `to` to `destination`. Further fetches of the same package copy the
-    /// files from `destination` instead of downloading them.
+    /// The caller must then move `to` to `destination`. If another module needs the same download,
+    /// the files are copied from `destination`.
     pub(super) fn fetch(
         &mut self,
         source: &ModuleSource,

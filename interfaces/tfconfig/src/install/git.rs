@@ -9,7 +9,8 @@ use std::{
 
 use reqwest::Url;
 
-/// Variables that Git sets for hooks, and that would redirect a command to the user's repository.
+/// Environment variables to unset before running `git`. If Anneal runs from a Git hook, these
+/// variables would make `git` operate on the user's repository instead of the module's clone.
 const REPOSITORY_VARIABLES: [&str; 5] = [
     "GIT_DIR",
     "GIT_WORK_TREE",
@@ -18,7 +19,8 @@ const REPOSITORY_VARIABLES: [&str; 5] = [
     "GIT_OBJECT_DIRECTORY",
 ];
 
-/// Forbids the transport that runs commands, and aborts a transfer that stalls for a minute.
+/// Git configuration for downloading modules. Disables the `ext::` transport, which can run
+/// arbitrary commands, and aborts a transfer that stalls for a minute.
 const SETTINGS: [&str; 3] = [
     "protocol.ext.allow=never",
     "http.lowSpeedLimit=1",

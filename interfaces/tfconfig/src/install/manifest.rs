@@ -14,7 +14,8 @@ pub(super) const FILE_NAME: &str = "modules.json";
 #[derive(Clone, Debug, Default, Deserialize, Serialize)]
 #[serde(rename_all = "PascalCase", default)]
 pub(super) struct Record {
-    /// The names of the module calls from the root, joined by dots.
+    /// Identifies the module by the names of the `module` blocks that lead to it from the root
+    /// module, such as `network.subnets`.
     pub(super) key: String,
     pub(super) source: String,
     /// Empty unless the module comes from a registry.
@@ -24,7 +25,8 @@ pub(super) struct Record {
     pub(super) dir: PathBuf,
 }
 
-/// Records by key.
+/// The contents of `modules.json`: the installed modules, keyed by module path, such as
+/// `network.subnets`.
 pub(super) type Manifest = BTreeMap<String, Record>;
 
 #[derive(Default, Deserialize, Serialize)]

@@ -7,7 +7,7 @@ use std::fmt;
 
 use reqwest::Url;
 
-/// The registry of an address without a host.
+/// The module registry to use if a module's source address names no host.
 const DEFAULT_REGISTRY: &str = "registry.opentofu.org";
 /// Terraform's default registry, which serves the same modules as [`DEFAULT_REGISTRY`].
 const TERRAFORM_REGISTRY: &str = "registry.terraform.io";
@@ -17,7 +17,8 @@ const GIT_SCHEMES: [&str; 5] = ["https", "http", "ssh", "git", "file"];
 const FORMS: &str = "use a path that starts with ./ or ../, a registry address \
                      (NAMESPACE/NAME/SYSTEM), a git:: URL or an https:// URL";
 
-/// A package, and the module's directory within that package.
+/// The parsed `source` of a remote module: the package to download, such as a Git repository or an
+/// archive, and the module's directory inside it.
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct ModuleSource {
     pub(super) package: Package,
@@ -29,14 +30,15 @@ pub(super) struct ModuleSource {
 pub(super) enum Package {
     Registry {
         host: String,
-        /// `NAMESPACE/NAME/SYSTEM`
+        /// The module's address within the registry, as `NAMESPACE/NAME/SYSTEM`, such as
+        /// `hashicorp/consul/aws`.
         module: String,
     },
     /// The URL of a repository, with its options in the query.
     Git(String),
     /// The URL of an archive, or of a page that points to another source.
     Http(String),
-    /// An absolute path.
+    /// A directory on this machine, given by its absolute path.
     Directory(String),
 }
 
@@ -57,7 +59,8 @@ impl ModuleSource {
         })
     }
 
-    /// Returns whether a manifest's `recorded` address names this source.
+    /// Returns whether `recorded`, a source address from `modules.json`, refers to the same module
+    /// as this source. The default registries of Terraform and OpenTofu count as equal.
     pub(super) fn matches(&self, recorded: &str) -> bool {
         let unified = |text: &str| text.replacen(TERRAFORM_REGISTRY, DEFAULT_REGISTRY, 1);
         Self::parse(recorded)
@@ -184,7 +187,7 @@ fn unsupported(kind: &str) -> String {
     format!("`{kind}` module sources are not supported; {FORMS}")
 }
 
-/// Expands `github.com/OWNER/NAME/DIRECTORY`.
+/// Converts a shorthand such as `github.com/OWNER/NAME/DIRECTORY` to a Git URL and a subdirectory.
 fn hosted_repository(address: &str) -> Option<(Package, String)> {
     let (path, query) = split_query(address);
     let mut parts = path.splitn(4, '/');
@@ -195,7 +198,8 @@ fn hosted_repository(address: &str) -> Option<(Package, String)> {
     Some((Package::Git(url), parts.next().unwrap_or("").to_owned()))
 }
 
-/// Expands `USER@HOST:PATH`.
+/// Parses a Git address in scp style, such as `git@example.com:org/repo.git`, by converting it to
+/// an `ssh://` URL.
 fn scp_repository(address: &str) -> Option<(Package, String)> {
     let (login, path) = address.split_once(':')?;
     let (user, host) = login.split_once('@')?;

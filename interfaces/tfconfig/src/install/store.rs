@@ -9,7 +9,8 @@ use std::{
 
 use super::manifest::{self, Manifest, Record};
 
-/// Name of the directory in which a package is prepared. No module key starts with a dot.
+/// Directory into which a module is downloaded before being moved into place. The leading dot
+/// avoids a clash with the directory of an installed module.
 const STAGING: &str = ".staging";
 
 /// Exclusive access to `.terraform/modules`. Dropping the store removes the staged files.
@@ -19,7 +20,8 @@ pub(super) struct Store {
 }
 
 impl Store {
-    /// Waits for other runs, and removes the files that an interrupted run has staged.
+    /// Locks the modules directory, waiting if another process holds the lock. Then deletes any
+    /// partial download that an interrupted process left behind.
     pub(super) fn lock(directory: &Path) -> io::Result<Self> {
         fs::create_dir_all(directory)?;
         let lock = File::open(directory)?;
@@ -33,12 +35,15 @@ impl Store {
         })
     }
 
-    /// Returns the path at which to create the next package.
+    /// Returns the temporary path into which a module is downloaded, before `commit` moves the
+    /// module into place.
     pub(super) fn staged(&self) -> PathBuf {
         self.directory.join(STAGING).join("package")
     }
 
-    /// Moves the staged package into place, and adds `record` and `others` to the manifest.
+    /// Finishes installing a module: moves the download from the staging directory to its final
+    /// location. Then lists the module (`record`) and the modules in `others` in the manifest of
+    /// installed modules.
     pub(super) fn commit(&self, record: &Record, others: &Manifest) -> io::Result<()> {
         let mut records = manifest::read(&self.directory);
         records.extend(others.clone());
@@ -71,8 +76,8 @@ impl Drop for Store {
     }
 }
 
-/// Resolves a module's directory within `package`. A `*` component stands for the only entry of
-/// its parent, such as the top directory of a release archive.
+/// Finds `subdirectory` inside the downloaded `package`. A `*` component matches the only entry at
+/// that level, such as the single top directory of a release archive.
 pub(super) fn find_subdirectory(package: &Path, subdirectory: &str) -> Result<PathBuf, String> {
     let missing = || format!("the package has no directory `{subdirectory}`");
     let mut found = PathBuf::new();

@@ -21,7 +21,8 @@ pub enum VariableOption {
     File(PathBuf),
 }
 
-/// Returns the sources in ascending precedence.
+/// Collects the sources of Terraform variable values: `TF_VAR_*` variables, variable files and
+/// command-line options. Later entries override earlier entries.
 pub(crate) fn sources(
     reader: &mut Reader<'_>,
     options: &[VariableOption],

@@ -4,8 +4,8 @@ use std::io::{self, BufWriter, StdoutLock, Write};
 
 use anneal_hcl_syntax::Diagnostic;
 
-/// Maximum number of errors, and of warnings, to print. A mistake in a block with `count`
-/// repeats for every instance.
+/// Maximum number of errors to print. Warnings have a separate limit of the same size. A single
+/// mistake in a block with `count` is reported for every instance, and could flood the terminal.
 const MAX_PRINTED: usize = 50;
 
 /// Prints warnings, then errors, to standard error. Write errors are ignored.

@@ -1,4 +1,5 @@
-//! Builds the inputs of a plan from a directory.
+//! Collects the settings, variables and files that are needed to request a plan for a directory of
+//! `.tf` files.
 
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
@@ -30,7 +31,8 @@ pub struct RequestOptions<'a> {
     pub state_file: Option<PathBuf>,
 }
 
-/// The inputs of a plan.
+/// A Terraform configuration that has been loaded from disk, with all the data needed to request a
+/// plan.
 #[derive(Debug)]
 pub struct Prepared {
     pub configuration: v1::Configuration,
@@ -92,7 +94,8 @@ pub(super) fn prepare(
     })
 }
 
-/// The variables of a saved plan whose configuration declares ephemeral variables.
+/// A plan's variables, split into those that may be saved to a plan file and the ephemeral
+/// variables that must not be.
 #[derive(Clone, Debug)]
 pub struct StorableVariables {
     /// The values of the non-ephemeral variables, which may be written to the plan file.
@@ -113,7 +116,8 @@ fn storable_variables(loaded: &Loaded) -> Option<StorableVariables> {
     let source = v1::VariableSource {
         kind: Kind::File.into(),
         name: "saved.tfvars.json".to_owned(),
-        // If encoding fails, save no values. Applying the saved plan then reports it as stale.
+        // If the variables cannot be encoded, save an empty set. This fails safely: the saved plan
+        // is later rejected as stale.
         text: json::encode(&values).unwrap_or_else(|_| "{}".to_owned()),
     };
     (!ephemeral.is_empty()).then_some(StorableVariables { source, ephemeral })
@@ -138,9 +142,9 @@ pub fn add_ephemeral_variables(
     })?;
     let is_ephemeral = |name: &str| ephemeral.iter().any(|it| it == name);
     let explicit = sources.split_off(sources.len().saturating_sub(options.len()));
-    // Later sources take precedence. The environment and the automatically loaded files go before
-    // the saved values, and `-var` and `-var-file` options go after them. An option that
-    // contradicts a saved value therefore makes the plan stale.
+    // Order the sources so that later entries win: first the environment and the automatically
+    // loaded files, then the saved values, then `-var` and `-var-file`. If such an option overrides
+    // a saved value, the plan is rejected as stale.
     variables.splice(
         ..0,
         sources

@@ -1,4 +1,5 @@
-//! The environment of a task: directories, workspace and variables.
+//! The context in which a command such as `validate` runs on `.tf` files: its directories, the
+//! Terraform workspace and the variables.
 
 use std::path::{self, Path, PathBuf};
 use std::{env, fs, io};
@@ -14,7 +15,8 @@ use crate::load::{self, Inputs, VariableOption};
 use anneal_hcl_host::files::LocalHost;
 use anneal_hcl_host::providers::Plugins;
 
-/// The root module, once [`Session::enter`] has changed the working directory.
+/// Path of the root module's directory. Valid after [`Session::enter`] has made that directory the
+/// working directory.
 pub(super) const ROOT: &str = ".";
 
 pub(super) struct Session<'a> {
@@ -136,7 +138,8 @@ fn may_have_objects(path: &Path) -> bool {
     resources.is_none_or(|resources| resources.iter().any(is_managed))
 }
 
-/// Returns a warning for each environment variable that adds flags to Terraform's commands.
+/// Returns a warning for each `TF_CLI_ARGS*` environment variable that is set. Terraform reads
+/// extra flags from these variables, but Anneal ignores them.
 pub(super) fn ignored_arguments() -> impl Iterator<Item = Diagnostic> {
     let names = [
         "TF_CLI_ARGS",

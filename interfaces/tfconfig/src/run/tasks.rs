@@ -110,8 +110,8 @@ fn plugins(config: &Config, diagnostics: &mut Diagnostics) -> Result<Plugins, Di
     Ok(plugins)
 }
 
-/// Fails if `diagnostics` has errors, or if the budget is exhausted, because results may then be
-/// incomplete.
+/// Fails if `diagnostics` contains an error. Also fails if evaluation hit its work or memory limit,
+/// because evaluation then stops early and may return incomplete results.
 pub(super) fn check(diagnostics: &Diagnostics) -> Result<(), Diagnostics> {
     match budget::exhausted() {
         _ if has_errors(diagnostics) => Err(Diagnostics::new()),
@@ -120,7 +120,8 @@ pub(super) fn check(diagnostics: &Diagnostics) -> Result<(), Diagnostics> {
     }
 }
 
-/// Fails like [`check`], or else prints the warnings, so that they precede further output.
+/// Ends a phase of a command. Fails if [`check`] finds errors. Otherwise prints and clears the
+/// warnings, so that they appear before the command's later output.
 fn conclude(diagnostics: &mut Diagnostics) -> Result<(), Diagnostics> {
     check(diagnostics)?;
     report::print(&mem::take(diagnostics));

@@ -19,8 +19,9 @@ impl Rules {
         Self(lines.map(Rule::parse).collect())
     }
 
-    /// Returns whether `path`, relative to the file's directory, is ignored. Returns `None` if no
-    /// rule matches the path or one of its parents.
+    /// Returns whether the rules exclude `path`, which is relative to the directory of the
+    /// `.terraformignore` file. Returns `None` if no rule matches the path or any of its parent
+    /// directories.
     pub(super) fn ignores(&self, path: &[String], is_directory: bool) -> Option<bool> {
         let applies = |rule: &&Rule| {
             (1..=path.len()).any(|length| {
@@ -31,7 +32,8 @@ impl Rules {
         self.0.iter().rev().find(applies).map(|it| !it.is_negated)
     }
 
-    /// Returns whether a rule can include a path within an ignored directory.
+    /// Returns whether any rule starts with `!`. Such a rule can re-include a file inside an
+    /// ignored directory.
     pub(super) fn has_negations(&self) -> bool {
         self.0.iter().any(|rule| rule.is_negated)
     }

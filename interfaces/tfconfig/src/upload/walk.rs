@@ -15,7 +15,8 @@ pub const SAVED_PLAN_MAGIC: &str = "anneal-plan ";
 
 /// Maximum total size of an upload. The files are uploaded again for every plan and every apply.
 const MAX_BYTES: u64 = 256 << 20;
-/// Maximum number of files. A member accepts 10,000 documents, including the plan and the state.
+/// Maximum number of files in an upload. The server accepts 10,000 documents per request, and a few
+/// of those are needed for the plan and the state.
 const MAX_FILES: usize = 9_990;
 
 const IGNORE_FILE: &str = ".terraformignore";
@@ -29,7 +30,8 @@ const TERRAFORM_PLAN_ENTRY: (&[u8], usize) = (b"tfplan", 30);
 /// The files found so far.
 pub(super) struct Selection<'a> {
     top: &'a Path,
-    /// The canonical directories into which symbolic links may lead.
+    /// Canonical paths of the directories that make up the project. A symbolic link is followed
+    /// only if its target is inside one of them.
     boundaries: Vec<PathBuf>,
     /// The canonical paths of the variable files and the state that the command reads.
     inputs: Vec<PathBuf>,
@@ -75,8 +77,10 @@ impl<'a> Selection<'a> {
         self.walk(directory, &mut Vec::new(), &mut Vec::new())
     }
 
-    /// Adds the files below `directory` recursively. `levels` holds the enclosing directories of
-    /// the walk, and `names` is the path from the outermost of them to `directory`.
+    /// Adds the files below `directory` to the upload, recursively.
+    ///
+    /// `levels` is the stack of parent directories that are being walked. `names` holds the path
+    /// components from the start of the walk to `directory`.
     fn walk(
         &mut self,
         directory: &str,

@@ -44,8 +44,8 @@ pub(crate) fn load(
 
 #[test]
 fn variable_sources_apply_in_order_of_precedence() {
-    // The source with precedence N sets `vN` through `v7` to N. If the sources apply in the right
-    // order, each `vN` ends up with the value N.
+    // Each variable source has a rank N, and sets the variables `vN` to `v7` to the value N. Higher
+    // ranks should override lower ranks, so each `vN` should end up as N.
     let assignments = |rank: usize| (rank..8).map(move |it| (format!("v{it}"), rank.to_string()));
     let native = |rank| -> String {
         let lines = assignments(rank).map(|(name, value)| format!("{name} = {value:?}\n"));

@@ -77,8 +77,9 @@ pub(super) fn output_change(json: &mut Json<'_>, change: &OutputChange) {
     });
 }
 
-/// Writes the fields `actions`, `before`, `after` and `after_unknown`. If `after` is wholly known,
-/// `after_unknown` is the JSON text `known_mask`.
+/// Writes the `actions`, `before`, `after` and `after_unknown` fields of a change in Terraform's
+/// JSON plan. `known_mask` is the literal JSON to write as `after_unknown` if no part of `after` is
+/// unknown.
 fn transition(
     json: &mut Json<'_>,
     action: Action,

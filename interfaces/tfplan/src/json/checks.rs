@@ -1,4 +1,5 @@
-//! Writes the results of conditions.
+//! Writes the `checks` section of a JSON plan, which reports whether the configuration's custom
+//! conditions, such as preconditions, passed.
 
 use anneal_hcl_config::address::InstanceAddress;
 use anneal_hcl_plan::{CheckKind, CheckResult, CheckStatus, InstanceCheck};
@@ -22,8 +23,11 @@ pub(super) fn write(json: &mut Json<'_>, checks: &[CheckResult]) {
     });
 }
 
-/// Writes `to_display` and `module`, and returns the parts of the address. Addresses such as
-/// `module.a.var.b` have the syntax of resource addresses.
+/// Writes the `to_display` and `module` fields of a check's address, and returns the parsed
+/// address.
+///
+/// The resource address parser also works for other objects, because an address such as
+/// `module.a.var.b` has the same syntax.
 fn address_fields(json: &mut Json<'_>, address: &str) -> Option<InstanceAddress> {
     json.key("to_display").string(address);
     let parsed: InstanceAddress = address.parse().ok()?;

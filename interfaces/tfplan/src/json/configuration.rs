@@ -1,4 +1,5 @@
-//! Writes the `configuration` section, which describes the unexpanded module tree.
+//! Writes the `configuration` section of a JSON plan. The section describes the modules as written,
+//! before `count` and `for_each` are expanded.
 
 use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_config::{

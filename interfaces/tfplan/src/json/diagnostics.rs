@@ -7,8 +7,9 @@ use serde_json::{Value, json};
 
 const FORMAT_VERSION: &str = "1.0";
 
-/// Maximum number of bytes of a snippet before and after the start of the highlight. Generated
-/// JSON is often a single line, which every diagnostic would otherwise repeat.
+/// Maximum number of source bytes that a diagnostic quotes on each side of the error's position. A
+/// generated `.tf.json` file is often a single huge line, which every diagnostic would otherwise
+/// quote in full.
 const MAX_SNIPPET_BYTES: usize = 2048;
 
 /// Writes whether a configuration is valid, with its errors and warnings.
@@ -48,7 +49,8 @@ fn position(Position { line, column, byte }: Position) -> Value {
     json!({ "line": line, "column": column, "byte": byte })
 }
 
-/// Returns the lines of a span, and the byte offsets of the span within those lines.
+/// Builds the `snippet` object of a JSON diagnostic: the source lines that contain `span`, and the
+/// byte offsets of the text to highlight.
 fn snippet(span: &Span) -> Value {
     let (text, range) = (span.source().text(), span.range());
     let earliest = text.ceil_char_boundary(range.start.saturating_sub(MAX_SNIPPET_BYTES));

@@ -1,4 +1,5 @@
-//! Describes expressions by their constant values and their references.
+//! Writes the expressions of a configuration in Terraform's JSON plan format. That format gives an
+//! expression's value if it is constant, and otherwise lists the objects that it references.
 
 use anneal_hcl_eval::evaluate_constant;
 use anneal_hcl_syntax::{Block, Body, Expr, Traversal};
@@ -19,13 +20,15 @@ pub(super) fn expression(json: &mut Json<'_>, expr: &Expr) {
     });
 }
 
-/// Returns a reference and its prefixes down to the referenced object: `a.b[0].c`, `a.b[0]`, `a.b`.
+/// Lists a reference together with its shorter forms, as Terraform's JSON plan does. For
+/// `aws_vpc.a[0].id`, yields that string, then `aws_vpc.a[0]`, then `aws_vpc.a`.
 fn prefixes(traversal: &Traversal) -> impl Iterator<Item = String> {
     let steps = traversal.steps.len();
     let shortest = match traversal.root.as_str() {
         "self" => 0,
         "data" | "ephemeral" => 2,
-        // For `module.a[0].out`, the shortest prefix is `module.a[0]`, not `module.a`.
+        // The instance key is part of the module's address. For `module.a[0].out`, stop at
+        // `module.a[0]`, and do not list `module.a`.
         "module" if steps > 2 && traversal.attr(1).is_none() => 2,
         _ => 1,
     };

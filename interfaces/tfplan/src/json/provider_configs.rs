@@ -1,7 +1,8 @@
-//! Writes `provider_config`, and determines the `provider_config_key` of resources.
+//! Writes the `provider_config` section of a JSON plan, and finds each resource's entry in that
+//! section (`provider_config_key`).
 //!
-//! Each provider that a module mentions has a key, such as `aws.west` or `module.a:aws`. A provider
-//! that the module receives from its caller has no entry, and uses the caller's key.
+//! Entries have keys such as `aws.west` or `module.a:aws`. If a module inherits a provider from its
+//! parent, its resources use the parent's entry.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +16,9 @@ use super::writer::Json;
 #[derive(Default)]
 pub(super) struct ProviderConfigs<'a> {
     entries: BTreeMap<String, (&'a ModuleNode, LocalProvider)>,
-    /// Maps each use of a provider in a module to the `provider_config` entry that applies, both by
-    /// key. The two keys differ if the module inherits the configuration from its caller.
+    /// Maps a module's provider, such as `module.a:aws`, to the key of its entry in
+    /// `provider_config`. If the module inherits the provider, that is the parent's key, such as
+    /// `aws`.
     sources: BTreeMap<String, String>,
 }
 

@@ -1,4 +1,5 @@
-//! Writes `planned_values` and `prior_state`, which nest instances by module.
+//! Writes the `planned_values` and `prior_state` sections of a JSON plan. Both list resource
+//! instances in a tree of modules.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -15,7 +16,8 @@ use super::writer::Json;
 
 const STATE_FORMAT_VERSION: &str = "1.0";
 
-/// The instances of a module instance, and its child instances by address.
+/// Resources grouped by module. A node holds the resources of a single module instance, and its
+/// child modules by address.
 struct ModuleTree<T> {
     resources: Vec<T>,
     children: BTreeMap<String, Self>,
@@ -66,7 +68,7 @@ pub(super) fn planned_values(json: &mut Json<'_>, plan: &Plan) {
     let outputs = outputs.map(|(name, change)| (name, &change.after));
     let changes = plan.resources.iter();
     let mut changes: Vec<_> = changes.filter(|it| it.action != Action::Delete).collect();
-    // This section is ordered by text, so `[10]` precedes `[2]`.
+    // In `planned_values`, addresses are sorted as plain strings, so `a[10]` comes before `a[2]`.
     changes.sort_by_cached_key(|change| change.address.to_string());
     let tree = ModuleTree::new(changes.into_iter().map(|it| (&it.address.module, it)));
     json.object(|json| {
@@ -97,7 +99,8 @@ fn attributes(json: &mut Json<'_>, schema_version: i64, value: &Value) {
     sensitive_mask(json.key("sensitive_values"), value);
 }
 
-/// Writes nothing if the state is empty.
+/// Writes the `prior_state` field of a JSON plan. Omits the field if the state has no resources and
+/// no outputs.
 pub(super) fn prior_state(json: &mut Json<'_>, plan: &Plan) {
     let (outputs, resources) = (refreshed_outputs(plan), &plan.prior_state.resources);
     if outputs.is_empty() && resources.is_empty() {
@@ -155,8 +158,8 @@ fn prior_resource(
     object: &StateObject,
 ) {
     let mut dependencies = BTreeSet::new();
-    // `prior_state` shows the state after the refresh. A managed resource therefore lists both its
-    // stored dependencies and those of the current configuration.
+    // Terraform's `prior_state` is the state after the refresh, and a refresh adds the dependencies
+    // from the current configuration. List those together with the stored dependencies.
     if address.resource.mode == ResourceMode::Managed {
         dependencies.extend(object.dependencies.iter().map(ToString::to_string));
         let current = transitive_dependencies(plan, &address.config_resource());

@@ -1,4 +1,5 @@
-//! Writes values, and the masks that mark their unknown and sensitive parts.
+//! Writes values in Terraform's JSON plan format. Also writes "masks" such as `after_unknown`,
+//! which mirror a value's structure and have `true` for each unknown or sensitive part.
 
 use anneal_hcl_config::address::InstanceKey;
 use anneal_hcl_value::json::encode_type;
@@ -6,7 +7,8 @@ use anneal_hcl_value::{Data, Value};
 
 use super::writer::Json;
 
-/// Writes a value without its unknown entries. Unknown elements become null, to keep the indexes.
+/// Writes the parts of `value` that are known at plan time. An unknown map entry is omitted. An
+/// unknown list element is written as null, so that later elements keep their indexes.
 pub(super) fn known(json: &mut Json<'_>, value: &Value) {
     match value.data() {
         Data::Null | Data::Unknown(_) => json.literal("null"),

@@ -8,12 +8,14 @@ use anneal_hcl_value::json::write_string;
 /// The amount of buffered output at which the buffer is written.
 const CHUNK_BYTES: usize = 64 << 10;
 
-/// Writes a compact document. The first error is reported by [`Json::finish`].
+/// A streaming writer of compact JSON. Its methods do not return I/O errors: the first error is
+/// stored, and [`Json::finish`] returns it.
 pub(super) struct Json<'a> {
     out: &'a mut dyn Write,
     buffer: String,
     chunks_written: usize,
-    /// Whether the next key or value follows a sibling.
+    /// Whether the current object or array already has an item, so that the next item needs a comma
+    /// first.
     needs_comma: bool,
     error: Option<io::Error>,
 }
@@ -79,8 +81,8 @@ impl<'a> Json<'a> {
         self.next_item().push(open);
         self.needs_comma = false;
         content(self);
-        // Do not flush if the container is empty. `unless` may need to remove the container, which
-        // is possible only while its text is still in the buffer.
+        // Flush only if this object or array has content (`needs_comma`). The method `unless` may
+        // take back an empty container, which is impossible once the text has been flushed.
         if self.needs_comma && self.buffer.len() >= CHUNK_BYTES {
             self.write_chunk();
         }
@@ -114,7 +116,8 @@ impl<'a> Json<'a> {
         });
     }
 
-    /// Writes a field, unless the text of its value is among `omitted`.
+    /// Writes the field `key`, using the closure `value` to write its value. Removes the field
+    /// again if the resulting JSON text equals an entry of `omitted`, such as `{}`.
     pub(super) fn unless(&mut self, omitted: &[&str], key: &str, value: impl FnOnce(&mut Self)) {
         let (chunks, start, needs_comma) =
             (self.chunks_written, self.buffer.len(), self.needs_comma);
@@ -126,7 +129,8 @@ impl<'a> Json<'a> {
         }
     }
 
-    /// Writes a field, unless `value` writes nothing or an empty container.
+    /// Writes the field `key`, using the closure `value` to write its value. Omits the field if the
+    /// closure writes `{}`, `[]` or no text at all.
     pub(super) fn unless_empty(&mut self, key: &str, value: impl FnOnce(&mut Self)) {
         self.unless(&["", "{}", "[]"], key, value);
     }

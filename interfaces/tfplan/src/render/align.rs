@@ -12,7 +12,8 @@ const MAX_TABLE_CELLS: usize = 1 << 18;
 /// The positions of an element before and after the change. At least one is present.
 pub(super) type Pair = (Option<usize>, Option<usize>);
 
-/// Hashes the content of a value, without marks and types.
+/// Hashes a value's data, for matching old and new elements in a diff. Ignores the value's type,
+/// and marks such as "sensitive".
 pub(super) fn fingerprint(value: &Value) -> u64 {
     fn feed(value: &Value, hasher: &mut DefaultHasher) {
         match value.data() {
@@ -33,12 +34,11 @@ pub(super) fn fingerprint(value: &Value) -> u64 {
     hasher.finish()
 }
 
-/// Aligns two sequences for a diff. Returns the old and new index of each element, in display
-/// order.
+/// Lines up two sequences for a diff. Returns a pair of old and new indexes for each row, in
+/// display order.
 ///
-/// Equal elements are paired. Between two such pairs, removed elements come before added elements.
-/// A removed and an added element at the same offset in the gap are also paired if `pairs_up`
-/// returns `true` for their indexes.
+/// Equal elements share a row. In each run of differences, removals come before additions. The nth
+/// removal and the nth addition share a row if `pairs_up` accepts their indexes.
 pub(super) fn align<T: Eq + Hash>(
     before: &[T],
     after: &[T],

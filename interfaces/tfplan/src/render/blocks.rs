@@ -8,7 +8,8 @@ use super::diff::Diff;
 use super::printer::{Printer, Symbol};
 use super::values::{self, Label, UNKNOWN};
 
-/// Prints the content of a block. With `abridged`, unchanged parts are replaced by their count.
+/// Prints the diff of a block's attributes and nested blocks. If `abridged` is set, hides the
+/// unchanged items and prints only how many were hidden.
 pub(super) fn body(printer: &mut Printer, schema: &Block, diff: &Diff<'_>, abridged: bool) {
     let mut attributes = Vec::new();
     let mut hidden = 0;
@@ -49,12 +50,14 @@ pub(super) fn body(printer: &mut Printer, schema: &Block, diff: &Diff<'_>, abrid
 struct Instance<'a> {
     header: String,
     diff: Diff<'a>,
-    /// Notes such as "forces replacement" that apply to the whole collection of blocks. They are
-    /// printed on this block, because the collection has no line of its own.
+    /// Comments, such as "forces replacement", about the list or set that contains this block. The
+    /// plan prints no line for that collection, so its comments appear on the block.
     inherited_notes: Vec<&'static str>,
 }
 
-/// Lists the blocks of a block type. A masked or unknown collection counts as a single block.
+/// Splits the diff of the nested blocks called `name`, such as all `ingress` blocks, into an entry
+/// for each block. If the collection is sensitive or unknown, returns a single entry for all
+/// blocks.
 fn instances<'a>(name: &str, schema: &NestedBlock, diff: Diff<'a>) -> Vec<Instance<'a>> {
     let whole = |diff| Instance {
         header: name.into(),

@@ -1,4 +1,5 @@
-//! The two versions of a value, and the pairing of their parts.
+//! Compares a value before and after a change, and matches each old attribute or element with its
+//! new counterpart.
 
 use std::collections::BTreeSet;
 
@@ -34,7 +35,8 @@ impl<'a> Diff<'a> {
         self
     }
 
-    /// Treats a null as absent, as is usual for attributes and blocks.
+    /// Treats a null old or new value as missing. An attribute that changes from null is then shown
+    /// as added, and an attribute that becomes null as removed.
     pub(super) fn without_nulls(mut self) -> Self {
         self.before = self.before.filter(|value| !value.is_null());
         self.after = self.after.filter(|value| !value.is_null());
@@ -90,9 +92,10 @@ impl<'a> Diff<'a> {
         self.sides().any(|value| matches!(value.ty(), Type::Set(_)))
     }
 
-    /// Returns the notes for the value's first line, such as "forces replacement". Set `has_parts`
-    /// if the value's elements are printed on their own lines, to omit the notes that those lines
-    /// show.
+    /// Returns the comments to print next to this value, such as "forces replacement".
+    ///
+    /// Pass `has_parts` if the value's elements get their own lines. A comment that belongs to an
+    /// element is then left for that element's line.
     pub(super) fn notes(&self, has_parts: bool) -> Vec<&'static str> {
         let mut notes = Vec::new();
         let reaches_part = |path: &&[Step]| {
@@ -135,7 +138,7 @@ impl<'a> Diff<'a> {
         }
     }
 
-    /// Returns the attribute or map entry `name`.
+    /// Returns the diff of the attribute or map entry `name` within this value.
     pub(super) fn get(&self, name: &str) -> Self {
         let [before, after] = [self.before, self.after].map(|side| side?.get(name));
         self.part(
@@ -145,7 +148,7 @@ impl<'a> Diff<'a> {
         )
     }
 
-    /// Returns the entries of both sides in the order of their keys.
+    /// Returns a diff for each key that appears in the old or the new value, sorted by key.
     pub(super) fn entries(&self) -> Vec<(&'a str, Self)> {
         let keys: BTreeSet<&str> = self
             .sides()
@@ -155,8 +158,8 @@ impl<'a> Diff<'a> {
         keys.into_iter().map(|key| (key, self.get(key))).collect()
     }
 
-    /// Returns the elements of both sides. In a list, an element that takes the place of a removed
-    /// element counts as an update of that element.
+    /// Matches the elements of the old and the new collection, and returns a diff for each element.
+    /// In a list, a removal and an addition at the same position are shown as an update.
     pub(super) fn elements(&self) -> Vec<Self> {
         let [before, after] =
             [self.before, self.after].map(|side| side.map_or(&[][..], Value::items));
@@ -183,8 +186,8 @@ impl<'a> Diff<'a> {
     }
 }
 
-/// Returns `true` if the values are equal when marks are ignored and null counts as empty. On the
-/// first refresh, providers often turn null into an empty value or the reverse.
+/// Compares two values leniently: null equals an empty string or collection, and marks such as
+/// "sensitive" are ignored. Providers often swap null and empty values on the first refresh.
 pub(super) fn is_equivalent(before: &Value, after: &Value) -> bool {
     let is_empty = |value: &Value| match value.data() {
         Data::String(text) => text.is_empty(),

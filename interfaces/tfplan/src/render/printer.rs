@@ -6,7 +6,7 @@ use anneal_hcl_plan::Action;
 use anneal_hcl_syntax::printable;
 
 const INDENT: usize = 4;
-/// The width of the longest symbol.
+/// Width of the longest change symbol at the start of a plan line, such as `-/+`.
 const SYMBOL_WIDTH: usize = 3;
 
 const BOLD: &str = "1";
@@ -16,7 +16,7 @@ const GREEN: &str = "32";
 const YELLOW: &str = "33";
 const CYAN: &str = "36";
 
-/// The marker at the start of a line.
+/// The symbol, such as `+`, `-` or `~`, that shows the kind of change at the start of a plan line.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) struct Symbol {
     text: &'static str,
@@ -135,8 +135,8 @@ impl Printer {
                 hidden += 1;
                 continue;
             }
-            // When context is shown, report each run of omitted items at its position. Otherwise,
-            // report a single total after the loop.
+            // If unchanged neighbors are printed as context, report the hidden items at each gap,
+            // as a text diff does. Without context, print a single total after the loop.
             if context > 0 {
                 self.hidden(std::mem::take(&mut hidden), noun);
             }

@@ -109,7 +109,8 @@ fn attributes(printer: &mut Printer, change: &ResourceChange) {
         quote(&resource.name)
     );
     printer.annotated(Symbol::of(change.action), &header, &diff.notes(true));
-    // An imported object is new to the reader, so all of its attributes are shown.
+    // Unchanged attributes are normally hidden. Show them all for an import, because the user has
+    // not seen this object before.
     let abridged = change.import_id.is_none();
     printer.nested("}", |printer| match diff.is_masked() {
         true => printer.line(Symbol::UNCHANGED, "(sensitive value)"),

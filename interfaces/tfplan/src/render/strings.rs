@@ -10,7 +10,8 @@ use super::values::{self, Label};
 /// Unchanged lines to show on each side of a changed line.
 const CONTEXT_LINES: usize = 3;
 
-/// Decodes a JSON object or array that has content.
+/// Parses `text` if it is a non-empty JSON object or array, so that the string can be shown as a
+/// structured diff.
 fn decode_json(text: &str) -> Option<Value> {
     // Validate with `serde_json` first. `json::decode` ignores any text after an extra closing
     // bracket, so that text would be missing from the plan.
@@ -24,7 +25,8 @@ fn has_lines(text: &str) -> bool {
     text.trim_end_matches('\n').contains('\n')
 }
 
-/// Returns `true` if [`structured`] prints this string when the string is added or removed.
+/// Returns `true` if `text` has several lines or contains a JSON document. When such a string is
+/// added or removed, [`structured`] prints it on several lines.
 pub(super) fn is_structured(text: &str) -> bool {
     has_lines(text) || decode_json(text).is_some()
 }
@@ -65,8 +67,8 @@ pub(super) fn structured(printer: &mut Printer, label: &Label, diff: &Diff<'_>) 
 }
 
 fn lines(printer: &mut Printer, texts: [Option<&str>; 2]) {
-    // Strip the final line break only if all versions of the text end with a line break. An added
-    // or removed final line break then shows up as an empty line in the diff.
+    // A trailing newline would print as an extra empty line. Hide that line only if both the old
+    // and the new text have it, so that adding or removing the newline stays visible.
     let terminated = texts.into_iter().flatten().all(|text| text.ends_with('\n'));
     let [before, after] = texts.map(|text| match text {
         Some(text) => text[..text.len() - usize::from(terminated)]

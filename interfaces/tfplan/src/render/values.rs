@@ -1,4 +1,5 @@
-//! Prints the change of a value that has no block schema.
+//! Prints the diff of a plain value, such as an attribute or an output. Unlike a block, a value is
+//! printed without the provider's schema.
 
 use anneal_hcl_syntax::{is_identifier, quote};
 use anneal_hcl_value::{Data, Type, Value};
@@ -8,7 +9,7 @@ use super::printer::{Printer, Symbol};
 use super::strings;
 
 pub(super) const UNKNOWN: &str = "(known after apply)";
-/// Longer names do not widen the column of equals signs.
+/// Attribute names are padded so that their `=` signs line up, but never to more than this width.
 const MAX_ALIGNED_WIDTH: usize = 60;
 /// Unchanged elements to show on each side of a changed element.
 const CONTEXT_ELEMENTS: usize = 1;
@@ -28,7 +29,8 @@ impl Label {
         }
     }
 
-    /// Returns the width that aligns the equals signs after `names`, or `None` without names.
+    /// Returns the width to which `names` must be padded so that the `=` signs after them line up.
+    /// Returns `None` if `names` is empty.
     pub(super) fn width<'a>(names: impl Iterator<Item = &'a str>) -> Option<usize> {
         names
             .map(|name| name.chars().count().min(MAX_ALIGNED_WIDTH))
@@ -68,8 +70,9 @@ pub(super) fn entry(printer: &mut Printer, label: &Label, diff: &Diff<'_>) {
         [Some(text)] => line(printer, text),
         [Some(text), Some(_)] if diff.symbol() == Symbol::UNCHANGED => line(printer, text),
         [Some(before), Some(after)] => line(printer, &format!("{before} -> {after}")),
-        // The old and new values have different shapes. Mask both, because a secret in either value
-        // could appear unmarked at another position in the other.
+        // The value changes its structure, for example from a string to a map, and either version
+        // contains a secret. Hide both versions. The other version may hold the same secret without
+        // marking it as sensitive.
         _ if diff.sides().any(Value::contains_marks) => line(printer, "(sensitive value)"),
         _ => {
             entry(printer, label, &Diff::new(diff.before, None));
@@ -93,7 +96,8 @@ fn inline(value: &Value) -> Option<String> {
     })
 }
 
-/// Prints a value whose sides are all mappings, or all sequences.
+/// Prints the diff of a collection, element by element. The old and new values must be of the same
+/// kind: both maps or objects, or both lists, sets or tuples.
 pub(super) fn collection(
     printer: &mut Printer,
     label: &Label,
@@ -123,9 +127,9 @@ fn mapping(printer: &mut Printer, diff: &Diff<'_>) {
     let mut shown = Vec::new();
     let mut hidden = 0;
     for (key, part) in diff.entries() {
-        // A null attribute of an object is normally treated as absent. Keep the null in decoded
-        // JSON and in maps, where null differs from a missing key, and if the key is added or
-        // removed.
+        // An object's null attribute normally means "not set" and is hidden. Show the null in a map
+        // or a decoded JSON string, where null differs from a missing key. Also show the null if
+        // the key itself is added or removed.
         let keeps_null = diff.in_json || !is_object || part.sides().count() < diff.sides().count();
         let part = if keeps_null {
             part

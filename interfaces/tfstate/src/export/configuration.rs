@@ -140,14 +140,15 @@ struct StoredObject {
     instance: u64,
     is_deposed: bool,
     is_tainted: bool,
-    /// The encoded `InstanceRecord`, or `None` if the resource has been removed from the
-    /// configuration.
+    /// The Terraform details that the stack stores for this instance, as an encoded
+    /// `InstanceRecord`. `None` if the resource is no longer in the configuration.
     fragment: Option<String>,
     /// The provider instance that last applied the object.
     provider: Option<String>,
     /// The names of the resources that the object directly depends on.
     requires: Vec<String>,
-    /// `None` until the result of the create is known.
+    /// The object's state as returned by its provider. `None` while the object's creation has no
+    /// known result.
     state: Option<PortableState>,
 }
 
@@ -173,8 +174,9 @@ impl Lookup for StoredOutput {
         let (.., value) = attributes.find(|it| it.0 == resource && it.1 == attribute)?;
         Some(KnownValue {
             value: value.clone(),
-            // Ignore the attribute's sensitivity. An output is sensitive only if declared so, and
-            // the stored body already records that declaration.
+            // Referencing a sensitive attribute does not make a Terraform output sensitive. Only
+            // the output's own declaration does, and the compiled output already contains that
+            // setting.
             sensitive: false,
         })
     }
@@ -196,7 +198,8 @@ fn resources(objects: &[StoredObject]) -> Result<Vec<Resource>, Error> {
     blocks.map(resource).collect()
 }
 
-/// Builds a resource from its objects, of which there is at least one.
+/// Builds an entry of the state file's `resources` list from the instances of a single `resource`
+/// block. `objects` must not be empty.
 fn resource(objects: &[(InstanceAddress, &StoredObject)]) -> Result<Resource, Error> {
     let mut instances = Vec::new();
     let mut providers = Vec::new();
@@ -270,7 +273,8 @@ fn instance(
             InstanceKey::String(key) => Some(Json::from(&**key)),
         },
         status: (object.is_tainted || state.half_made).then(|| "tainted".to_owned()),
-        // A deposed key has exactly eight characters.
+        // Terraform identifies a deposed (replaced but not yet deleted) object by a key of exactly
+        // eight characters. Derive the key from the instance id.
         deposed: (object.is_deposed).then(|| format!("{:08x}", object.instance & 0xffff_ffff)),
         sensitive_attributes: sensitive.iter().map(encode_path).collect(),
         dependencies: record.map_or_else(required, |it| it.dependencies.clone()),

@@ -1,6 +1,8 @@
-//! Maintains the internal state that is stored in a stack's hidden parameters: processed scaling
-//! signals, and the resolved values of deferred properties. A property of a nested template or
-//! group is deferred if it determines the contents but depends on another resource.
+//! Stores bookkeeping data for nested templates and groups in hidden stack parameters.
+//!
+//! The data covers the scaling signals that were already processed, and the values of *deferred
+//! properties*. A deferred property determines which resources exist, but is not known at compile
+//! time. An example is a group's size that comes from another resource's attribute.
 
 use serde_json::{Value as Json, json};
 
@@ -8,13 +10,15 @@ use super::{REJECTED_PREFIX, RESOLVED_ATTRIBUTE, RESOLVED_PREFIX, RESOLVER_SUFFI
 use crate::definition::{ParameterValue, ParameterValues};
 use crate::value::Value;
 
-/// A reserved key in a map of resolved properties. Its value lists the names of the sensitive
-/// properties in that map.
+/// Extra key in the saved property values of a nested template or group. Lists the names of the
+/// properties that are secret.
 const SENSITIVE: &str = "$sensitive";
 
-/// Adds a list of the sensitive properties to `known`, the map of resolved properties, so that they
-/// stay masked when the stack is recompiled. `pointers` identifies the sensitive values. These JSON
-/// pointers are relative to the properties of the helper resource that produced `known`.
+/// Records which properties in `known` are secret, so that they stay masked when the stack is
+/// recompiled.
+///
+/// `known` holds property values that a helper resource computed for a nested template or group.
+/// `pointers` are JSON pointers to the secret values, relative to that helper's properties.
 pub fn mark_sensitive_properties(mut known: Json, pointers: &[String]) -> Json {
     let Some(properties) = known.as_object_mut() else {
         return known;
@@ -38,8 +42,10 @@ pub fn is_sensitive(known: &Json, name: &str) -> bool {
     names.is_some_and(|names| names.iter().any(|it| it == name))
 }
 
-/// Converts the stored values of deferred properties to a `Value`. Each property that is listed
-/// under the `$sensitive` key gets a sensitivity mark, and the key itself is removed.
+/// Converts the saved property values of a nested template or group from JSON to a `Value`.
+///
+/// In the JSON, a `$sensitive` key lists the secret properties. In the result, that key is gone and
+/// those properties are marked as sensitive.
 pub fn with_marks(known: &Json) -> Value {
     let Some(properties) = known.as_object() else {
         return Value::from_json(known);
@@ -52,16 +58,19 @@ pub fn with_marks(known: &Json) -> Value {
     Value::Map(marked.collect())
 }
 
-/// Compares resolved properties, ignoring sensitivity marks. Earlier releases stored these values
-/// without marks, and treating that as a difference would change the definitions of an unchanged
-/// stack.
+/// Compares two sets of property values, ignoring which properties are marked as sensitive.
+///
+/// Earlier releases stored no such marks. If a missing mark counted as a difference, upgrading
+/// Anneal would modify stacks that have not changed.
 fn has_same_values(one: &Json, other: &Json) -> bool {
     with_marks(one).to_json() == with_marks(other).to_json()
 }
 
-/// Stores `known`, the evaluated deferred properties of a nested template or group, for the next
-/// compilation. `resource` names the generated resource that evaluated the properties. Returns
-/// `false` and stores nothing if the same properties are already in use or were rejected.
+/// Saves property values that a nested template or group was waiting for, so that the next
+/// compilation can expand it.
+///
+/// `known` holds the values, and `resource` is the internal helper resource that computed them.
+/// Returns `false` without saving if these values are already in use, or were rejected before.
 pub fn store_resolved(values: &mut ParameterValues, resource: &str, known: Json) -> bool {
     let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) else {
         return false;
@@ -87,8 +96,9 @@ pub fn store_resolved(values: &mut ParameterValues, resource: &str, known: Json)
     true
 }
 
-/// Records that a nested template or group cannot be expanded with the deferred property values in
-/// `known`, for `reason`. `resource` names the generated resource that evaluated the values.
+/// Records that expanding a nested template or group failed with the property values `known`, so
+/// that those values are not tried again. `reason` is the error, and `resource` is the internal
+/// helper resource that computed the values.
 pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json, reason: &str) {
     if let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) {
         let value = ParameterValue {
@@ -100,9 +110,14 @@ pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json
     }
 }
 
-/// Prevents a rollback from retrying the deferred property values of the failed revision, by
-/// marking them as rejected. `now` holds the parameters of the failed revision, and `values` those
-/// of the revision being restored. Returns the paths of the affected nested templates and groups.
+/// Prevents a rollback from repeating the change that failed.
+///
+/// A nested template or group is expanded again when a value that it takes from another resource
+/// changes. This function marks the failed revision's values as rejected, so that they are not
+/// tried again.
+///
+/// `now` holds the parameters of the failed revision, and `values` those of the revision being
+/// restored. Returns the paths of the affected nested templates and groups.
 pub fn reject_on_rollback(
     values: &mut ParameterValues,
     now: &ParameterValues,
@@ -133,8 +148,9 @@ pub fn reject_on_rollback(
     rejected.into_iter().map(reject).collect()
 }
 
-/// Forgets which values of deferred properties were rejected, so that the values are tried again. A
-/// newly submitted template may have fixed the cause.
+/// Allows nested templates and groups to retry the property values with which their expansion
+/// failed. Such values are remembered in `values` and normally not tried again, but a new template
+/// may have fixed the cause.
 pub fn clear_rejections(values: &mut ParameterValues) {
     values.retain(|name, _| !name.starts_with(REJECTED_PREFIX));
 }

@@ -1,5 +1,5 @@
-//! Information about deployed group members, used to decide which members a group keeps. The
-//! compiler performs no I/O, so the caller supplies the information on demand.
+//! Lets the compiler query the resources that a group currently contains, to decide which of them
+//! to keep. The compiler performs no I/O, so its caller answers the queries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,36 +11,43 @@ use serde_json::Value as Json;
 pub enum MemberHealth {
     /// The member is marked unhealthy, has vanished, or could not be created.
     Broken,
-    /// The member's objects exist, but an update failed or a provider reports a fault.
+    /// This element of the group was fully created, but its last update failed or a provider
+    /// reports a fault.
     Failing,
-    /// Some of the member's objects have not been created yet.
+    /// This element of the group is only partly created: some of its objects do not exist yet.
     Incomplete,
     /// All of the member's objects exist and no fault is known.
     Healthy,
 }
 
-/// The identifiers that `removal_policies` can use to refer to the members of a deployed group.
+/// Data for resolving a resource group's `removal_policies` property, which selects resources to
+/// remove by name or by another identifier.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberReferences {
-    /// Maps each value by which `removal_policies` can refer to a member to that member's name.
-    /// Such a value is an entry of the group's `refs_map` attribute, a physical id or a resource
-    /// path.
+    /// Maps alternative identifiers of a group's resources to their names, to resolve the entries
+    /// of `removal_policies`. An identifier is a physical id, a resource path, or a value in the
+    /// group's `refs_map` attribute.
     pub members: BTreeMap<String, String>,
-    /// The entries of `removal_policies` in the deployed revision.
+    /// The resources that the group's `removal_policies` property already listed in the currently
+    /// deployed template.
     pub listed: BTreeSet<String>,
 }
 
 /// Read access to the groups of a deployed stack. A group is named by its path in the stack.
 pub trait DeployedGroups {
-    /// Returns the health of each member, by name. Called only for a group that shrinks.
+    /// Returns the health of each resource in `group`, by name. Called only when the group shrinks,
+    /// to remove the least healthy resources first.
     fn health(&self, group: &str) -> BTreeMap<String, MemberHealth>;
 
-    /// Returns the identifiers of `members`. Called only if `removal_policies` has an entry that is
-    /// not a member name.
+    /// Returns the other ways, such as physical ids, in which a template can identify the resources
+    /// `members` of `group`.
+    ///
+    /// Called only if the group's `removal_policies` property lists a value that is not a
+    /// resource's name.
     fn references(&self, group: &str, members: &[String]) -> MemberReferences;
 
-    /// Returns whether all members of the cluster support scaling groups with gaps in their
-    /// numbering.
+    /// Returns whether a scaling group may number its resources with gaps, such as 0, 2 and 3.
+    /// Every server in the cluster must support this feature.
     fn allows_gaps(&self) -> bool;
 
     /// Returns whether every server in the cluster supports non-numeric names for group members.
@@ -49,13 +56,15 @@ pub trait DeployedGroups {
         false
     }
 
-    /// Returns whether new groups follow the conventions that Heat's clients expect: scaling groups
-    /// give their members unique names, and deployment groups have a member resource per server.
+    /// Returns whether newly created resource groups must look as they do in OpenStack Heat. If so,
+    /// a scaling group gives each of its resources a unique name, and a deployment group has a
+    /// separate resource for each server.
     fn uses_heat_form(&self) -> bool {
         false
     }
 
-    /// Returns whether the deployment group at `path` is deployed as a single resource.
+    /// Returns whether the existing software deployment group at `path` is stored as a single
+    /// resource, instead of a resource for each server.
     fn is_single_resource(&self, _path: &str) -> bool {
         false
     }

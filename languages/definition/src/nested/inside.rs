@@ -1,12 +1,13 @@
-//! The parameters and outputs of a nested template. They are not stored, so reading them requires
-//! compiling the stack again.
+//! A view of a nested template's parameters and outputs. The cluster does not store these, so
+//! building the view recompiles the stack.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use crate::definition::CompiledOutput;
 
-/// A special resource name that makes [`inside`](crate::Frontend::inside) select all groups. The
-/// result has one output per group, which is named after the group's path and holds its `refs_map`.
+/// Pass this to [`inside`](crate::Frontend::inside) instead of a resource name to query every
+/// resource group at once. The result has an output for each group. The output's name is the
+/// group's path, and its value is the group's `refs_map` attribute.
 pub const ALL_GROUPS: &str = "//";
 
 /// The parameters, outputs and members of a nested template or group.
@@ -20,7 +21,8 @@ pub struct NestedView {
     pub outputs: Vec<CompiledOutput>,
     /// The definitions of a group's members.
     pub members: Vec<CompiledOutput>,
-    /// The entries of each group's `removal_policies`, by path. Only set for [`ALL_GROUPS`].
+    /// For each resource group, by path, the resources that its `removal_policies` property asks to
+    /// remove. Filled only when the query is [`ALL_GROUPS`].
     pub removal_entries: BTreeMap<String, BTreeSet<String>>,
     /// The encoded definitions of the `Anneal::Nested` resources, which represent the stack's
     /// nested templates and groups, by resource name.

@@ -156,8 +156,8 @@ fn local_member_neither_repairs_nor_resumes_until_the_plan_is_confirmed() {
 
     let terminal = project.terminal("apply --stack shop");
     terminal.question();
-    // While `apply` waits at its prompt, run a drift check through its embedded member, so that the
-    // member learns of the modified page. The member must not repair the page before the plan is
+    // `apply` is waiting at its prompt, and runs a member in its own process. Make that member
+    // detect the modified page. The member must not repair the drift, because the plan has not been
     // confirmed.
     let address = project.read(".anneal/address");
     project.run(&format!("--endpoints {address} stack check shop"), 0);

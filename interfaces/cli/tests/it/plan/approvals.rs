@@ -77,8 +77,9 @@ fn action_held_during_the_question_is_not_approved() {
     let terminal = project.terminal("stack approve shop --wait");
     assert_contains(&terminal.question(), &["1 action held", "data-1"]);
 
-    // While the prompt is open, another operator approves the replacement, and new drift causes a
-    // second replacement to be held. Answering the old prompt must not approve the new action.
+    // Leave the first prompt open. Meanwhile, approve its replacement from another command, and
+    // cause a second replacement that also needs approval. Answering the stale prompt must not
+    // approve the second replacement.
     project.run("stack approve shop --yes --wait", 0);
     lose_port(&project, 3);
     let (_, screen) = terminal.answer("yes\n");

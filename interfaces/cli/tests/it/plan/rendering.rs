@@ -4,7 +4,8 @@ use serde_json::{Value, json};
 
 use super::project::{Project, SHOP, assert_contains, member};
 
-/// A directory and a command that depend on an id, which is unknown until `suffix` is created.
+/// A template whose plan has unknown values: a directory and a command use the id of `suffix`,
+/// which does not exist yet.
 const UNKNOWN_ID: &str = "
 parameters:
   length: { type: number, default: 8 }

@@ -89,8 +89,9 @@ fn up_and_down_work_while_the_ui_is_running() {
     project.run("down app", 0);
     assert!(!project.path("page").exists());
 
-    // Killing `anneal ui` leaves its `shared` marker file behind. The member that the next `up`
-    // starts must not be treated as shared, so a concurrent `down` must fail.
+    // `anneal ui` creates a `shared` file, which lets other commands use its member. Kill the
+    // process so that the file stays behind. The next `up` must not inherit that marker, so a
+    // concurrent `down` must fail.
     ui.kill();
     project.write_template(CHAIN);
     let mut up = project.spawn("up app.yaml", "up.log");

@@ -379,8 +379,9 @@ fn ca_does_not_issue_certificates_that_members_would_reject() {
     let key = KeyPair::generate().expect("a key");
     let mut foreign = CertificateParams::default();
     foreign.is_ca = IsCa::Ca(BasicConstraints::Unconstrained);
-    // If the CA's subject has two organizational units, the issuer name of a signed certificate
-    // loses the second one. Signing must then fail, because members would reject the certificate.
+    // Add one organizational unit (OU) to the CA's subject, and then a second. Signing drops the
+    // second OU from the issuer name, so the certificate no longer matches its CA. The command must
+    // detect that and fail.
     let (unit, another) = (
         DnType::OrganizationalUnitName,
         DnType::CustomDnType(vec![2, 5, 4, 11]),

@@ -78,9 +78,10 @@ fn heat_id(type_name: &str, id: &str) -> Option<String> {
     }
 }
 
-/// Converts the signals that a wait condition has received into Heat's format. Heat stores signals
-/// in the metadata of the condition's handle resource, so the result is the handle's name and that
-/// metadata. Returns `None` for other resource types.
+/// Exports the signals that a wait condition has received.
+///
+/// Heat stores these signals on a separate resource, the wait condition's handle. Returns the
+/// handle's name and the metadata to store on it, or `None` if `resource` is not a wait condition.
 fn handle_metadata(level: &NestingLevel, name: &str, resource: &Value) -> Option<(String, Value)> {
     let keys = match resource["type"].as_str()? {
         "OS::Heat::WaitCondition" => ["handle", "data", "status", "reason"],
