@@ -83,10 +83,12 @@ pub trait Progress: Send + Sync {
     /// Reports a warning for the operator. The call may still succeed.
     fn remark(&self, _remark: &str) {}
 
-    /// Returns `true` if the call may destroy the object with this [`CallContext::instance_id`] as
-    /// a side effect, for example a file inside a deleted directory. The object must be stateless,
-    /// and neither protected nor retained. It must also belong to the call's own stack, which
-    /// recreates the object if needed.
+    /// Returns `true` if this call may destroy another resource's object as a side effect, such as
+    /// a file inside a directory that is being deleted. The argument is the other resource's
+    /// [`CallContext::instance_id`].
+    ///
+    /// The object must be stateless, and neither protected nor retained. The object must also
+    /// belong to the same stack as this call, so that the stack can recreate it.
     fn is_disposable(&self, _instance_id: &str) -> bool {
         false
     }
@@ -117,9 +119,11 @@ pub struct CallContext {
     /// A token that increases with every assignment for this instance. Reads without an assignment,
     /// such as background refreshes, use 0.
     pub fencing_token: u64,
-    /// Whether the instance is bound to this host or, for a probe, whether the interrupted call
-    /// that is being probed ran on this host. If a provider writes a local
-    /// record before acting, a missing record then proves that the operation never started.
+    /// Whether the instance is pinned to this host, or this call checks on an interrupted call that
+    /// ran on this host.
+    ///
+    /// Some providers write a local file before they act. If this flag is set, a missing file
+    /// proves that the action never started.
     pub host_bound: bool,
     /// The stack name, for messages and human-readable object names.
     pub stack: Arc<str>,
