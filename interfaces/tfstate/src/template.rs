@@ -230,10 +230,7 @@ fn outputs(
             "sensitive outputs whose source attributes are not secret",
             hidden,
         ),
-        (
-            "outputs whose values could not be matched to a resource attribute",
-            untraced,
-        ),
+        ("outputs that cannot be traced to a resource", untraced),
     ];
     let skipped = skipped.iter().filter(|(_, names)| !names.is_empty());
     notes.extend(skipped.map(|(kind, names)| format!("skipped {kind}: {}", names.join(", "))));

@@ -56,7 +56,7 @@ problem_codes! {
     InvalidSection = "invalid_section",
     /// The template is valid, but may not do what its author intended.
     Warning = "warning",
-    /// The template uses a key, function or other name that is not recognized. Arguments: `name`.
+    /// A key, function or other word is unknown. Arguments: `name`.
     UnknownName = "unknown_name",
     /// A parameter is not declared. Arguments: `name`.
     UnknownParameter = "unknown_parameter",
@@ -94,10 +94,9 @@ problem_codes! {
     UpdatePolicyExceedsTimeout = "update_policy_exceeds_timeout",
     /// Compiling the template exceeds a limit on steps or memory, or was cancelled.
     BudgetExhausted = "budget_exhausted",
-    /// `on_failure` was set to `halt`, because a rollback would delete imported objects.
+    /// `on_failure` was set to `halt` to protect imported objects.
     RollbackDisabled = "rollback_disabled",
-    /// An object in the exported data was skipped during the import, because the template declares
-    /// no matching resource.
+    /// An exported object is not imported, because the template has no such resource.
     ImportSkipped = "import_skipped",
     /// The update may change more resources than the preview shows.
     PreviewIncomplete = "preview_incomplete",
@@ -105,8 +104,7 @@ problem_codes! {
     GuardRemoved = "guard_removed",
     /// Further problems are not listed. Arguments: `count`.
     ProblemsOmitted = "problems_omitted",
-    /// A nested template replaces a resource type, but lacks a property or attribute of that type.
-    /// Arguments: `name`.
+    /// A template lacks a property or attribute of the type that it overrides. Arguments: `name`.
     FacadeMismatch = "facade_mismatch",
 }
 
@@ -131,7 +129,7 @@ impl ProblemCode {
         }
     }
 
-    /// Creates a `ProblemMessage` with this code and `text`.
+    /// Starts a message with this code.
     pub fn message(self, text: impl Into<String>) -> ProblemMessage {
         ProblemMessage {
             code: Some(self),
@@ -151,8 +149,7 @@ impl fmt::Display for ProblemCode {
 pub struct ProblemMessage {
     /// The specific code, if any. Otherwise a generic code is derived from the field's path.
     pub code: Option<ProblemCode>,
-    /// The values that the message mentions, by name. An argument must not reveal data that `text`
-    /// omits or masks.
+    /// Named values. An argument must never reveal more than `text` does.
     pub arguments: BTreeMap<String, String>,
     /// The human-readable message.
     pub text: String,

@@ -233,8 +233,7 @@ impl Migration<'_> {
             true => Ok(()),
             false => Err(Error::refused(
                 format!("{name} cannot be adopted: {}", plan.blockers.join("; ")),
-                "fix these problems and run the command again, or adopt the saved export with \
-                 `anneal stack adopt`",
+                "remove the cause, or adopt the saved export with `anneal stack adopt`",
             )),
         }
     }

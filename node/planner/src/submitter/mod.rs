@@ -346,8 +346,7 @@ impl Submitter {
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::Problem>, SubmitError> {
         if received.header.configuration.is_some() {
-            let message = "the cluster can validate only templates: to check a Terraform \
-                configuration, run `anneal plan`";
+            let message = "members do not validate Terraform configurations: request a preview";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let received = Arc::new(received);

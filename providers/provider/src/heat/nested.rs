@@ -48,19 +48,17 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "known",
                 &[Kind::Any],
-                "The current input values that determine which resources the nested template or \
-                 group contains.",
+                "The current values that determine how the template or group is expanded.",
             ),
             PropertySchema::new(
                 "used",
                 &[Kind::Any],
-                "The input values from which the existing nested resources were generated.",
+                "The values that the current expansion was computed from.",
             ),
             PropertySchema::new(
                 "refused",
                 &[Kind::String],
-                "The reason why the nested resources cannot be generated from the current input \
-                 values.",
+                "The reason why the current values cannot be used.",
             ),
             PropertySchema::new(
                 "pause",
@@ -70,7 +68,7 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "round",
                 &[Kind::String],
-                "The ID of the rolling update. The `pause` delay applies once for each ID.",
+                "Identifies a rolling update. The pause occurs once per round.",
             ),
         ];
         schema.any_attribute = true;
