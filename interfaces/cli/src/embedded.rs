@@ -43,7 +43,7 @@ const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::fr
 /// feature level). This step is needed if an older release created the local state.
 const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// What a command needs from the member that the CLI runs in its own process for local state.
+/// A command's requirements for the member that the CLI runs in its own process for local state.
 /// Determines whether, and when, that member may read and change real objects.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {

@@ -135,7 +135,7 @@ impl Conversion {
     /// Returns an error if any object would change and `accept_changes` is not set.
     ///
     /// Even with `accept_changes`, returns an error if the changed argument could not be evaluated.
-    /// Its value was copied from the state, which may hold only a digest of the real value.
+    /// The value was copied from the state, which may hold only a digest of the real value.
     pub fn check_changes(
         &self,
         previewed: &[v1::PreviewResource],

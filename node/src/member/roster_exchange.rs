@@ -270,7 +270,7 @@ async fn exchange_with_all(context: &Context) {
     }
 }
 
-/// One task per peer that sends this member's roster (its list of members) to that peer. Keyed by
+/// A task per peer that sends this member's roster (its list of members) to that peer. Keyed by
 /// the peer's id and address, so that a task is restarted when the address changes.
 #[derive(Default)]
 struct ExchangeTasks {

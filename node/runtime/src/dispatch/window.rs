@@ -59,7 +59,7 @@ enum BaseRtt {
     },
 }
 
-/// One measurement period of the congestion window, which lasts about as long as an action takes
+/// A measurement period of the congestion window, which lasts about as long as an action takes
 /// from assignment to completion.
 #[derive(Clone, Copy, Debug)]
 struct Round {

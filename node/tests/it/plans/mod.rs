@@ -24,7 +24,7 @@ use self::cloud::Cloud;
 use crate::service::{TestServer, id, up};
 
 const STACK: &str = "web";
-/// One year, used as the drift check interval so that no periodic check runs during a test. An
+/// A year, used as the drift check interval so that no periodic check runs during a test. An
 /// interval of zero would disable drift detection entirely.
 const YEAR_MS: u64 = 365 * 24 * 60 * 60 * 1000;
 

@@ -177,7 +177,7 @@ impl Batches {
 
     /// Builds the generated resource that waits between two batches of a rolling update. The
     /// resource completes `self.pause` seconds after `ended`, the members of the previous batch.
-    /// Its properties include the rollout id, so each new rollout updates the resource and waits
+    /// The properties include the rollout id, so each new rollout updates the resource and waits
     /// again.
     pub(super) fn pause(&self, name: String, ended: Vec<String>) -> CompiledResource {
         let seconds = Value::from_json(&self.pause.into());

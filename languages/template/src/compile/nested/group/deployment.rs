@@ -15,7 +15,7 @@ pub(in crate::compile::nested) const SERVERS: &str = "servers";
 pub(in crate::compile::nested) const ATTRIBUTES: [&str; 3] =
     ["deploy_stdouts", "deploy_stderrs", "deploy_status_codes"];
 /// A key in the stored state of a software deployment group that was imported from a stack export.
-/// Its value lists the imported members. The list is used in place of the `servers` property until
+/// The value lists the imported members. The list is used in place of the `servers` property until
 /// the server ids are known.
 pub(super) const ADOPTED: &str = "adopted";
 /// A flag in the stored state of a software deployment group. Set if the group was imported from a
