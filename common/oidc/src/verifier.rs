@@ -102,7 +102,11 @@ impl Verifier {
             .find(|issuer| issuer.config.name == name);
         let found = found.and_then(|issuer| Some((issuer, issuer.config.registration.clone()?)));
         let (issuer, registration) = found.ok_or_else(|| {
-            Error::Rejected(format!("no issuer named {} offers a login", quoted(name)))
+            Error::Rejected(format!(
+                "cannot sign in: --oidc-config has no issuer \
+                 named {} with a `client-id`",
+                quoted(name)
+            ))
         })?;
         let keys = match issuer.keys.current() {
             Some(keys) => keys,

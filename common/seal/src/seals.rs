@@ -216,7 +216,9 @@ impl Seals {
         let shared = self.shared.as_ref();
         let known = shared.and_then(|shared| shared.read().all.get(&id).cloned());
         let key = known.or_else(|| shared?.find_in_sibling_files(id));
-        key.ok_or(KeyError::Unreadable("the data key is missing"))
+        key.ok_or(KeyError::Unreadable(
+            "the data key that was used to encrypt the data is missing",
+        ))
     }
 
     /// Derives a separate key from the current data key, so that another process can encrypt data

@@ -47,7 +47,7 @@ impl<'a> Migration<'a> {
         let status = client.cluster_status(false).await?;
         if status.feature_level < REQUIRED_FEATURE_LEVEL {
             return Err(Error::refused(
-                "the cluster's feature level is too low to verify a move",
+                "the cluster's feature level is too low to move stacks between Heat and Anneal",
                 "upgrade all members, and then run `anneal cluster upgrade`",
             ));
         }
@@ -132,10 +132,11 @@ impl<'a> Migration<'a> {
         let state = &backup.state;
         if (&state.cluster_id, &state.namespace) != (&self.cluster_id, &self.namespace) {
             let message = format!(
-                "{name} has an unfinished move with namespace {} of cluster {}",
+                "stack {name} has an unfinished move between Heat and namespace {} of cluster {}",
                 state.namespace, state.cluster_id
             );
-            let hint = "finish the move with the same --endpoints and --namespace";
+            let hint = "to finish that move, run its command again with the same --endpoints and \
+                        --namespace as before";
             return Err(Error::refused(message, hint));
         }
         if (state.direction == Direction::ToAnneal) != to_anneal {

@@ -79,7 +79,10 @@ fn next_step(stack: &v1::Stack) -> String {
         false => format!("run `anneal apply --stack {name}` in the configuration's directory"),
     };
     match stack.out_of_date.iter().any(|it| it.change == "deleted") {
-        true => format!("recreate the deleted stack or stop reading it, then {command}"),
+        true => format!(
+            "recreate the deleted stack or remove the references to its outputs, then \
+                         {command}"
+        ),
         false => command,
     }
 }

@@ -156,8 +156,8 @@ impl Conversion {
                 let address = self.address(&resource.name);
                 return Err(Error::with_hint(
                     format!("import aborted: cannot evaluate {name} of {address}: {reason}"),
-                    "the value in the state would change the object; supply missing variables in \
-                     terraform.tfvars or as TF_VAR_NAME",
+                    "using the value from the state file instead would change the object; set the \
+                     missing variables in terraform.tfvars or as TF_VAR_NAME",
                 ));
             }
         }

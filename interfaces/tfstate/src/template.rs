@@ -230,7 +230,10 @@ fn outputs(
             "sensitive outputs whose source attributes are not secret",
             hidden,
         ),
-        ("outputs that cannot be traced to a resource", untraced),
+        (
+            "outputs whose values could not be matched to a resource attribute",
+            untraced,
+        ),
     ];
     let skipped = skipped.iter().filter(|(_, names)| !names.is_empty());
     notes.extend(skipped.map(|(kind, names)| format!("skipped {kind}: {}", names.join(", "))));

@@ -46,7 +46,8 @@ fn input_source(source: &v1::VariableSource) -> Result<InputSource, Diagnostic> 
         Kind::File => Ok(InputSource::File(Source::new(name, text))),
         Kind::Flag => Ok(InputSource::Flag { name, text }),
         Kind::Unspecified => Err(Diagnostic::error(format!(
-            "the variable source `{name}` has no kind"
+            "the request does not specify whether `{name}` is an environment variable, a variable \
+             file or a -var flag"
         ))),
     }
 }

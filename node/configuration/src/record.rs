@@ -98,7 +98,12 @@ impl Record {
         };
         let decoded = Self::decode(record).ok();
         let decoded = decoded.filter(|_| request.header.plan_id == Some(plan_id(record)));
-        let decoded = decoded.ok_or_else(|| stale("the record belongs to another plan"))?;
+        let decoded = decoded.ok_or_else(|| {
+            stale(
+                "the saved plan data is corrupt or belongs to \
+            another plan",
+            )
+        })?;
         if decoded.version != VERSION {
             return Err(stale("another version of Anneal created the plan"));
         }
@@ -198,7 +203,11 @@ impl Record {
     /// Returns why this plan differs from the `reviewed` plan, if the plans differ.
     pub(crate) fn difference(&self, reviewed: &Self) -> Option<String> {
         if self.is_directory_lost != reviewed.is_directory_lost {
-            return Some("the stack's working directory was lost or recovered".to_owned());
+            return Some(
+                "the stack's working directory was lost or recovered after the plan was \
+                created"
+                    .to_owned(),
+            );
         }
         let is_modified = |(path, digest): &(&String, &Vec<u8>)| {
             reviewed.files.get(*path).is_some_and(|it| it != *digest)

@@ -41,8 +41,8 @@ pub(crate) fn reject_pending(compiled: &Compiled) -> Result<(), Diagnostic> {
 
 fn read_file(config: &Value, path: &str, host: &dyn Host) -> Result<Value, String> {
     let bytes = host.read_file(path)?.ok_or(
-        "The file does not exist, and no stack that you may view has replaced it. On a cluster, \
-         the file must be among the uploaded files.",
+        "The file does not exist, and Anneal manages no stack for that path (or you lack \
+         permission to view the stack). On a cluster, the file must be among the uploaded files.",
     )?;
     let stored = state_file::read_outputs(&bytes);
     let stored = stored.map_err(|error| format!("{}. {}", error.summary, error.detail))?;

@@ -25,7 +25,10 @@ pub(crate) fn read(
     }
     if configuration.destroy || !configuration.targets.is_empty() {
         let error = Diagnostic::error("cannot import a state file with -destroy or -target")
-            .with_detail("Import the whole state first.");
+            .with_detail(
+                "Import the whole state first, by running the command without -destroy \
+                and -target.",
+            );
         return Err(error.into());
     }
     let state = state_file::read(bytes, context)?;

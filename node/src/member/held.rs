@@ -38,9 +38,11 @@ fn cause(reason: &HoldReason) -> String {
             trigger: Some(trigger),
             ..
         } => format!("drift or an automatic change of {trigger}"),
-        HoldReason::Replacement { .. } | HoldReason::Deletion => "not part of a plan".to_owned(),
+        HoldReason::Replacement { .. } | HoldReason::Deletion => "no plan included this \
+            action"
+            .to_owned(),
         HoldReason::Cascade(dependency) => format!("{dependency} is being replaced"),
         HoldReason::MassVanish => "many objects vanished at once".to_owned(),
-        HoldReason::RecurringDrift => "the drift keeps returning".to_owned(),
+        HoldReason::RecurringDrift => "the drift keeps returning after each repair".to_owned(),
     }
 }

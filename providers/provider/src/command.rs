@@ -260,7 +260,11 @@ impl Provider for CommandProvider {
             // case, assume that any declared `read` command is usable.
             Err(_) => properties.contains_key("read"),
         };
-        (!can_read).then(|| "it has no `read` command, so `create` will run again".to_owned())
+        (!can_read).then(|| {
+            "the resource has no `read` command to detect an existing object, so \
+                             `create` will run again"
+                .to_owned()
+        })
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {

@@ -49,7 +49,7 @@ messages! {
             => ("imported an existing object{}", suffix("; ", remark));
         /// The object that `external_id` references exists.
         ExternalObjectFound = "external_object_found"
-            => ("the external object exists and is only read");
+            => ("the external object exists; Anneal never modifies it");
         /// An object was deleted.
         InstanceDeleted { remark: Option<Text> } = "instance_deleted"
             => ("deleted{}", suffix("; ", remark));
@@ -88,7 +88,7 @@ messages! {
         InstanceReused = "instance_reused" => ("reusing the previous instance");
         /// A renamed resource keeps its object.
         Moved { previous_name: Text } = "moved"
-            => ("keeping the object created as {previous_name}");
+            => ("renamed from {previous_name}; the existing object is kept");
         /// The replacement could not be created, so the previous definition is recreated.
         RestoreStarted = "restore_started"
             => ("the replacement could not be created; restoring the previous definition");
@@ -101,7 +101,7 @@ messages! {
         ObjectLostWithHost { host: Text } = "object_lost_with_host" => ("host {host} is gone");
         /// Another instance has the same name; a refresh will determine the owner.
         NameDisputed { instance: u64 } = "name_disputed"
-            => ("instance {instance} is recorded under the same name");
+            => ("instance {instance} has the same name; a refresh will show which one exists");
         /// The object is gone; its name now belongs to another instance.
         NameTakenOver { instance: u64 } = "name_taken_over"
             => ("instance {instance} was found under the same name");
@@ -257,7 +257,7 @@ messages! {
         StillRequired { dependent: Text } = "still_required" => ("still required by {dependent}");
         /// The replaced object is deleted once its replacement has settled.
         WaitingForReplacement = "waiting_for_replacement"
-            => ("waiting for the replacement to settle");
+            => ("waiting for the replacement to be ready");
         /// The replaced instance must be deleted first.
         WaitingForPredecessor { instance: u64 } = "waiting_for_predecessor"
             => ("waiting for the replaced instance {instance} to be deleted");
@@ -266,10 +266,10 @@ messages! {
             => ("waiting for the tainted instance {instance} to be deleted");
         /// Another instance holds the name and must be deleted first.
         WaitingForName { instance: u64 } = "waiting_for_name"
-            => ("waiting for instance {instance}, which holds the name, to be deleted");
+            => ("waiting for instance {instance} to be deleted, because it uses the same name");
         /// A dependency in an unknown state must be refreshed first.
         WaitingForRefresh { instance: u64 } = "waiting_for_refresh"
-            => ("waiting for the required instance {instance} to be refreshed");
+            => ("waiting for a dependency (instance {instance}) to be refreshed");
         /// An interrupted call may still take effect.
         WaitingForLateEffect { remaining_ms: u64 } = "waiting_for_late_effect"
             => ("an interrupted call may still take effect for {}", duration(*remaining_ms));
@@ -420,7 +420,7 @@ messages! {
         DriftUnhealthy = "drift_unhealthy" => ("drifted (not repaired): the object is unhealthy");
         /// The object is marked unhealthy; the stack's next change replaces it.
         ReplacementDeferred = "replacement_deferred"
-            => ("marked for replacement by the stack's next change");
+            => ("marked for replacement during the next stack update");
         /// The object is marked unhealthy and is replaced as soon as possible.
         ReplacementPending = "replacement_pending" => ("marked for replacement");
     }

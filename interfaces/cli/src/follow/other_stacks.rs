@@ -39,8 +39,8 @@ pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackNam
     };
     Err(Failure::with_hint(
         format!(
-            "stack {name} {work}, which would continue with this command's environment; nothing \
-             was changed"
+            "stack {name} {work}; with local state, that work would resume now and use this \
+             command's environment variables, so nothing was changed"
         ),
         format!(
             "finish that change first, or run: anneal stack pause {}",

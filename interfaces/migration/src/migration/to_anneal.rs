@@ -233,7 +233,8 @@ impl Migration<'_> {
             true => Ok(()),
             false => Err(Error::refused(
                 format!("{name} cannot be adopted: {}", plan.blockers.join("; ")),
-                "remove the cause, or adopt the saved export with `anneal stack adopt`",
+                "fix these problems and run the command again, or adopt the saved export with \
+                 `anneal stack adopt`",
             )),
         }
     }

@@ -183,7 +183,8 @@ impl Migration<'_> {
         self.finish_import(name, backup).await?;
         Err(Error::refused(
             format!("Heat failed to adopt {name}: {}", backup.state.failure),
-            "Anneal has adopted the stack again, with default options and a new history",
+            "Anneal manages the stack again, but its options were reset to the defaults and its \
+             revision history was lost",
         ))
     }
 
@@ -221,9 +222,13 @@ impl Migration<'_> {
             // look the same, so let the operator decide.
             (None, Some(_)) => {
                 return Err(Error::refused(
-                    format!("Heat has a stack named {name} that may manage the objects"),
-                    "if it does, delete the saved export; otherwise adopt the saved export with \
-                     `anneal stack adopt`",
+                    format!(
+                        "Heat already has a stack named {name} that may manage the same \
+                             objects as the stack being moved"
+                    ),
+                    "if the Heat stack manages these objects, delete the saved export; otherwise \
+                     return the stack to Anneal by passing the saved export to `anneal stack \
+                     adopt`",
                 ));
             }
             (None, None) => {
@@ -244,7 +249,8 @@ impl Migration<'_> {
             Some(_) => Ok(None),
             None => Err(Error::refused(
                 format!("{name} was removed from Heat before the move had finished"),
-                "if its objects still exist, adopt the saved export with `anneal stack adopt`",
+                "if the stack's objects still exist, pass the saved export to `anneal stack \
+                 adopt` to manage them with Anneal again",
             )),
         }
     }
@@ -260,10 +266,12 @@ impl Migration<'_> {
         if is_same_template && !stack.stack_status.starts_with("ADOPT_") {
             return Err(Error::refused(
                 format!(
-                    "Heat has a stack named {} that may manage the objects",
+                    "Heat already has a stack named {} that may manage the same objects as the \
+                     stack being moved",
                     stack.stack_name
                 ),
-                "if so, the move is complete: delete the saved export",
+                "if the Heat stack manages these objects, the move is complete and you can delete \
+                 the saved export",
             ));
         }
         Ok(is_same_template)

@@ -145,7 +145,7 @@ impl Writer<'_> {
             return Err(invalid(name, &reason));
         }
         if !name.components().all(descends) {
-            return Err(invalid(name, "leads out of the archive"));
+            return Err(invalid(name, "has a path that points outside the archive"));
         }
         fs::create_dir_all(self.root.join(name.parent().unwrap_or(name)))?;
         Ok(self.root.join(name))
@@ -178,7 +178,7 @@ impl Writer<'_> {
         if ascents >= name.components().filter(is_name).count()
             || !target.components().skip(ascents).all(descends)
         {
-            return Err(invalid(name, "is a link that leads out of the archive"));
+            return Err(invalid(name, "is a link that points outside the archive"));
         }
         self.links.push((path, target.to_owned()));
         Ok(())
@@ -229,9 +229,12 @@ mod tests {
     fn escapes_and_oversized_archives_are_rejected() {
         let empty = ("a", Regular, "");
         let cases: [(&[_], &str); 7] = [
-            (&[("../x", Regular, "")], "leads out"),
-            (&[("a", Symlink, "..")], "leads out"),
-            (&[("a", Symlink, "."), ("b", Symlink, "a/..")], "leads out"),
+            (&[("../x", Regular, "")], "points outside"),
+            (&[("a", Symlink, "..")], "points outside"),
+            (
+                &[("a", Symlink, "."), ("b", Symlink, "a/..")],
+                "points outside",
+            ),
             (&[("a", Symlink, "."), ("a/b", Symlink, "..")], "exists"),
             (&[("a", Fifo, "")], "is not a file"),
             (&[("a", Regular, "123456"); 2], "10 unpacked bytes"),

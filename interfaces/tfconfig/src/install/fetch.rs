@@ -135,7 +135,11 @@ impl Fetcher {
                 }
             },
             Package::Registry { .. } => {
-                return Err("the server points to a registry instead of a package".to_owned());
+                return Err(
+                    "the server returned a registry address instead of a download location \
+                            for the module"
+                        .to_owned(),
+                );
             }
         }
         Ok(String::new())
@@ -173,10 +177,18 @@ fn newest_allowed(
 
 /// Parses a source address that a server has returned.
 fn remote_source(location: &str) -> Result<ModuleSource, String> {
-    let source = ModuleSource::parse(location)
-        .map_err(|reason| format!("the server points to an unusable source: {reason}"))?;
+    let source = ModuleSource::parse(location).map_err(|reason| {
+        format!(
+            "the server returned an invalid download location for the \
+            module: {reason}"
+        )
+    })?;
     match source.package {
-        Package::Directory(_) => Err("the server points to a local directory".to_owned()),
+        Package::Directory(_) => Err(
+            "the server returned a local directory instead of a download \
+            location for the module"
+                .to_owned(),
+        ),
         _ => Ok(source),
     }
 }

@@ -153,7 +153,10 @@ impl<'a> Selection<'a> {
         let within = boundaries.filter_map(|it| target.strip_prefix(it).ok());
         let Some(within) = within.min_by_key(|it| it.as_os_str().len()) else {
             let (link, target) = (link.display(), target.display());
-            let summary = format!("the link {link} leads out of the configuration, to {target}");
+            let summary = format!(
+                "the symbolic link {link} points to {target}, which is outside \
+                the configuration"
+            );
             let detail = "Replace the link with a copy, or list the link in .terraformignore.";
             return Err(Diagnostic::error(summary).with_detail(detail));
         };

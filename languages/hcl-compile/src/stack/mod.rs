@@ -387,7 +387,12 @@ fn check_depth(depth: usize) -> Result<(), Diagnostic> {
 fn sorted(resources: Vec<CompiledResource>) -> Result<Vec<CompiledResource>, Diagnostic> {
     let by_name = order::by_name(&resources);
     let ranks = order::build_graph(&resources, &by_name).order();
-    let ranks = ranks.map_err(|_| Diagnostic::error("the resources depend on each other"))?;
+    let ranks = ranks.map_err(|_| {
+        Diagnostic::error(
+            "cannot order the resources, because their \
+         dependencies form a cycle",
+        )
+    })?;
     let mut resources: Vec<_> = resources.into_iter().map(Some).collect();
     Ok(ranks
         .into_iter()

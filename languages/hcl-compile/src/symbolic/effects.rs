@@ -171,9 +171,12 @@ impl<'a> Symbolic<'a> {
         let (time, random) = (self.effects.time, self.random_bytes(site, call));
         Ok(match name {
             "bcrypt" if call.expand_last => {
-                let error = Diagnostic::error("`bcrypt` with `...` cannot be applied");
+                let error = Diagnostic::error(
+                    "`bcrypt` does not support expanding a list into \
+                     arguments with `...`",
+                );
                 return Err(error
-                    .with_detail("Pass the arguments one by one.")
+                    .with_detail("Pass each argument separately, as in `bcrypt(var.password, 10)`.")
                     .at(&call.name.span)
                     .into());
             }

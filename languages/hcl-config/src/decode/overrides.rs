@@ -44,8 +44,9 @@ impl Decoder {
     pub(super) fn missing_base(&mut self, span: &Span, identity: &str) {
         self.error(
             span,
-            format!("nothing to override for `{identity}`"),
-            "An override file can change only declarations of the module's normal files.",
+            format!("cannot override `{identity}`: the module has no such declaration"),
+            "An override file can change only blocks and values that are already declared in one \
+             of the module's non-override files.",
         );
     }
 

@@ -156,7 +156,7 @@ impl Checker<'_> {
             ),
             (false, Some(_)) => self.error(
                 span,
-                format!("provider `{local}` has no instances"),
+                format!("provider `{local}` does not take an instance key"),
                 "No `provider` block in this module has this alias and `for_each`. Remove the key.",
             ),
             _ => {}
@@ -171,10 +171,14 @@ impl Checker<'_> {
             && !own.traversals().is_empty()
         {
             self.report(
-                Diagnostic::warning("`for_each` is the same as in the provider"),
+                Diagnostic::warning(
+                    "this block and its provider use the same `for_each` \
+                     expression",
+                ),
                 own.span(),
-                "Removing a key would also remove the provider instance that must delete the \
-                 objects. Give the provider a collection in which keys can stay longer.",
+                "Removing a key would remove both the resources and the provider instance that is \
+                 needed to delete them. Use a separate collection for the provider, and keep each \
+                 key in it until its resources are deleted.",
             );
         }
     }
@@ -193,7 +197,10 @@ impl Checker<'_> {
             None => child.module.required_providers.contains_key(&local.name),
         };
         if let Some(block) = block.filter(|block| !block.is_empty()) {
-            let summary = format!("the module configures provider `{local}` itself");
+            let summary = format!(
+                "cannot pass provider `{local}`: the child module has its own \
+                 `provider` block for it"
+            );
             let detail = format!("Remove this entry, or the block at {}.", block.span);
             self.error(span, summary, detail);
         } else if expected != actual {

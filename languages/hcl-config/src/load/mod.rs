@@ -281,12 +281,14 @@ fn local_directory(
     let is_inside =
         |package| format!("{directory}/").starts_with(&format!("{}/", normalize(package)));
     if !package.is_none_or(is_inside) {
-        return Err(
-            Diagnostic::error("the source leads out of the downloaded package").with_detail(
-                "A downloaded module can call only local modules of its own package. If the \
+        return Err(Diagnostic::error(
+            "the module's `source` path points outside the \
+                 downloaded package",
+        )
+        .with_detail(
+            "A downloaded module can call only local modules of its own package. If the \
                  package is part of a larger repository, select the directory with `//`.",
-            ),
-        );
+        ));
     }
     Ok(directory)
 }

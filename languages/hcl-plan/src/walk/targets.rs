@@ -62,7 +62,7 @@ impl Walk<'_> {
             if self.plan.deferred.contains_key(&address.config_resource()) {
                 let summary =
                     format!("-replace={address} has no effect, because the instance is deferred");
-                let hint = "Repeat the option after this plan is applied.";
+                let hint = "Apply this plan first, then plan again with the same -replace option.";
                 self.report
                     .push(Diagnostic::warning(summary).with_detail(hint));
             } else if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {

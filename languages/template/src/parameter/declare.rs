@@ -263,7 +263,12 @@ fn parse_named_constraint(
                     offset: offset as i64,
                 }),
                 _ => {
-                    reporter.error(value, path, "modulo requires a non-zero step and an offset");
+                    reporter.error(
+                        value,
+                        path,
+                        "the `modulo` constraint requires a non-zero \
+                         `step` and an `offset`",
+                    );
                     None
                 }
             }

@@ -444,8 +444,8 @@ impl WatchTask {
         // own events. Unless the watch is already past that entry, some events may be lost.
         if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
-                "a stack and its history were removed at index {removed}, before the watch \
-                 received all events of that entry"
+                "the watch may have missed events: a stack and its history were removed at index \
+                 {removed}, before the watch had caught up"
             ));
         }
         Ok(())

@@ -149,7 +149,7 @@ impl<'a> SourceStacks<'a> {
                 "Run `anneal stack list` to list the stacks".to_owned(),
             ),
             _ => (
-                format!("No stack that you may view declares the state {reference}"),
+                format!("No stack that you may view uses the state backend {reference}"),
                 format!(
                     "Anneal does not read Terraform's backends, so apply the other configuration \
                      with Anneal first. If its `backend` block is partial or uses variables, \
@@ -256,9 +256,15 @@ impl<'a> SourceStacks<'a> {
         // differs whenever the user applies from another clone of the directory.
         let is_remote = |identity: &&str| !identity.starts_with(LOCAL_PREFIX);
         let note = if records != before {
-            Some("applying records the outputs that this stack now reads from other stacks.")
+            Some(
+                "this stack now reads different outputs from other stacks. Applying saves their \
+                values.",
+            )
         } else if old_backend.filter(is_remote) != backend.as_deref().filter(is_remote) {
-            Some("applying records the backend by which other stacks find this stack.")
+            Some(
+                "the backend differs from the recorded one. Applying saves it, because \
+                `terraform_remote_state` in other stacks finds this stack by its backend.",
+            )
         } else {
             None
         };

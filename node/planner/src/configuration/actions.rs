@@ -163,13 +163,16 @@ fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
     let excess = if actions.count() > MAX_PLANNED_ACTIONS {
         format!("replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects")
     } else if ordered.sum::<usize>() > MAX_ORDERED_ACTIONS {
-        format!("orders more than {MAX_ORDERED_ACTIONS} actions around deletions")
+        format!(
+            "has more than {MAX_ORDERED_ACTIONS} actions that must run in a fixed order \
+            because of deletions"
+        )
     } else if waits.sum::<usize>() > MAX_STEP_DEPENDENCIES {
         format!("has more than {MAX_STEP_DEPENDENCIES} dependencies between changed blocks")
     } else if actions.skip.len() > MAX_ORDERED_ACTIONS {
         return Err(SubmitError::Argument(format!(
-            "the plan omits more than {MAX_ORDERED_ACTIONS} dependents of the objects that it \
-             changes: include the dependents in the plan"
+            "more than {MAX_ORDERED_ACTIONS} resources depend on the changed objects but are left \
+             out of the plan: add them with -target, or plan without -target"
         )));
     } else {
         return Ok(());

@@ -165,9 +165,9 @@ impl Declarer<'_> {
             // the object.
             if stack.declared.contains(new) || declared.contains(old) {
                 return Err(SubmitError::Argument(format!(
-                    "cannot move {old} to {new}: the stack declares the new address already, or \
-                     the configuration still declares the old address; free the address in a \
-                     separate apply"
+                    "cannot move {old} to {new}: either the new address is already in use in the \
+                     stack, or the configuration still declares the old address; free the address \
+                     in a separate apply"
                 )));
             }
             moves.insert(new, old);

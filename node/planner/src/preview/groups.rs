@@ -104,8 +104,8 @@ pub(super) fn warnings(unknown: &[String], resources: &[v1::PreviewResource]) ->
     };
     let warning = |path: &String| {
         let message = format!(
-            "the contents of {path} depend on a value that this update may change, so the update \
-             may create or delete other resources in {path} than this preview shows"
+            "the contents of {path} depend on a value that this update may change, so this preview \
+             may not show every resource that will be created or deleted in {path}"
         );
         super::incomplete_warning(path, message)
     };

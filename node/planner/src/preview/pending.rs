@@ -24,7 +24,8 @@ use crate::submit::{SubmitError, property_path};
 
 const HEALTHY: ObservedState = ObservedState::Present { healthy: true };
 const UNFINISHED: &str = "an earlier update or repair has not completed";
-const DRIFT_UNDONE: &str = "the drift was undone, so the held replacement is no longer needed";
+const DRIFT_UNDONE: &str = "the drift was undone, so the replacement that was waiting for approval \
+    is no longer needed";
 
 /// The inputs of a plan that come from neither the submitted change nor storage: objects and data
 /// sources read during planning, and replacements that the operator requested.
@@ -118,7 +119,11 @@ impl Planner<'_> {
             && !self.is_redefined(name, definition)
             && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
         if let (Some(drift), "unchanged") = (drift, change.action) {
-            change.reason = format!("{}; the drift is only reported", describe(drift));
+            change.reason = format!(
+                "{}; the drift is only reported, not \
+                repaired",
+                describe(drift)
+            );
         }
         Ok(())
     }
@@ -287,7 +292,9 @@ impl Planner<'_> {
                 UNFINISHED.clone_into(&mut change.reason);
             }
             _ if definition.policy.always_update => {
-                "updated by every submission".clone_into(&mut change.reason);
+                "this resource is updated on every apply, even if \
+                 unchanged"
+                    .clone_into(&mut change.reason);
             }
             _ => {}
         }

@@ -88,7 +88,9 @@ impl Planner<'_> {
             return Ok(import.map(|_| PlannedChange {
                 has_unknown_values: true,
                 attributes: Some(Values::new()),
-                reason: "not verified, because a resource that it refers to is not adopted".into(),
+                reason: "the import cannot be checked, because the resource refers to another \
+                    resource that is not adopted"
+                    .into(),
                 ..PlannedChange::new("import")
             }));
         }

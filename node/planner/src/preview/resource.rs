@@ -94,7 +94,9 @@ impl Planner<'_> {
         }
         if external_id.is_some() {
             return Ok(PlannedChange {
-                reason: "the external object is only read".to_owned(),
+                reason: "the resource has an external_id, so its object is read but never \
+                    modified"
+                    .to_owned(),
                 attributes: Some(Values::new()),
                 ..PlannedChange::new("update")
             });
@@ -349,7 +351,10 @@ impl Planner<'_> {
             reason: match (is_being_deleted, stands_for(&definition.body)) {
                 (true, _) => "the existing object is being deleted".to_owned(),
                 (false, Some(id)) => {
-                    format!("references the external object {id}, which is only read")
+                    format!(
+                        "references the external object {id}, which Anneal reads but never \
+                        modifies"
+                    )
                 }
                 (false, None) => String::new(),
             },

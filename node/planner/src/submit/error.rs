@@ -188,7 +188,7 @@ pub enum SubmitError {
     #[error("stack {0} is being deleted")]
     Deleting(String),
     /// The history needed to restore this revision is no longer retained.
-    #[error("revision {0} is not kept any more")]
+    #[error("revision {0} is no longer in the stack's history")]
     RevisionGone(u64),
     /// Every attempt conflicted with a concurrent change to the stack.
     #[error("gave up after {0} attempts because the stack was modified concurrently; try again")]

@@ -346,7 +346,8 @@ impl Submitter {
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::Problem>, SubmitError> {
         if received.header.configuration.is_some() {
-            let message = "members do not validate Terraform configurations: request a preview";
+            let message = "the cluster can validate only templates: to check a Terraform \
+                configuration, run `anneal plan`";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let received = Arc::new(received);

@@ -451,7 +451,7 @@ fn assign_item(item: &AssignItem) -> proto::AssignItem {
 
 fn read_assign_item(item: proto::AssignItem) -> Result<AssignItem, DecodeError> {
     use assign_item::Work;
-    let work = match required(item.work, "the work of an assignment")? {
+    let work = match required(item.work, "the `work` field of an assignment")? {
         Work::Make(make) => AssignWork::Apply {
             resource: ResourceId(make.resource),
             definition: parts::read_digest(&make.definition)?,

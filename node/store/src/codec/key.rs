@@ -125,7 +125,7 @@ pub fn encode(key: &RowKey) -> Vec<u8> {
 pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
     let (&kind, parts) = key
         .split_first()
-        .ok_or(DecodeError::Missing("the kind of a row"))?;
+        .ok_or(DecodeError::Missing("the type prefix of a database key"))?;
     let mut parts = KeyReader(parts);
     let key = match kind {
         CLUSTER => RowKey::Cluster,

@@ -28,7 +28,10 @@ pub fn read_append_request(
     request: proto::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, DecodeError> {
     Ok(AppendEntriesRequest {
-        vote: read_vote(required(request.vote, "the vote of an append request")?),
+        vote: read_vote(required(
+            request.vote,
+            "the `vote` field of a Raft append request",
+        )?),
         prev_log_id: request.previous.map(read_log_id),
         entries: request
             .entries
@@ -59,7 +62,10 @@ pub fn read_append_response(
 ) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {
     use proto::append_response::Result;
     Ok(
-        match required(response.result, "the result of an append response")? {
+        match required(
+            response.result,
+            "the `result` field of a Raft append response",
+        )? {
             Result::Matched(matched) => Ok(matched.last.map(read_log_id)),
             Result::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
             Result::HigherVote(higher) => Err(StreamAppendError::HigherVote(read_vote(higher))),
@@ -81,7 +87,10 @@ pub fn read_vote_request(
     request: proto::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig>, DecodeError> {
     Ok(VoteRequest {
-        vote: read_vote(required(request.vote, "the vote of a vote request")?),
+        vote: read_vote(required(
+            request.vote,
+            "the `vote` field of a Raft vote request",
+        )?),
         last_log_id: request.last.map(read_log_id),
         leadership_transfer: request.leadership_transfer,
     })
@@ -101,7 +110,10 @@ pub fn read_vote_response(
     response: proto::VoteResponse,
 ) -> Result<VoteResponse<TypeConfig>, DecodeError> {
     Ok(VoteResponse {
-        vote: read_vote(required(response.vote, "the vote of a vote response")?),
+        vote: read_vote(required(
+            response.vote,
+            "the `vote` field of a Raft vote response",
+        )?),
         vote_granted: response.granted,
         last_log_id: response.last.map(read_log_id),
     })

@@ -174,17 +174,19 @@ fn pending(pending: &PendingStep) -> proto::Pending {
 
 fn read_pending(pending: proto::Pending) -> Result<PendingStep, DecodeError> {
     use proto::pending::Step;
-    Ok(match required(pending.step, "the step of a change")? {
-        Step::Switch(switch) => PendingStep::ApplyStage {
-            stage: parts::read_request(&switch.stage)?,
-            revision: Revision(switch.revision),
-            consent: consent::read_scope(switch.consent)?,
+    Ok(
+        match required(pending.step, "the `step` field of a pending stack change")? {
+            Step::Switch(switch) => PendingStep::ApplyStage {
+                stage: parts::read_request(&switch.stage)?,
+                revision: Revision(switch.revision),
+                consent: consent::read_scope(switch.consent)?,
+            },
+            Step::Clear(clear) => PendingStep::RemoveAll {
+                revision: Revision(clear.revision),
+                after: parts::read_optional_text(clear.after),
+            },
+            Step::Forgive(proto::Nothing {}) => PendingStep::ResetFailures,
+            Step::Import(import) => PendingStep::Import(parts::read_imports(import.items)),
         },
-        Step::Clear(clear) => PendingStep::RemoveAll {
-            revision: Revision(clear.revision),
-            after: parts::read_optional_text(clear.after),
-        },
-        Step::Forgive(proto::Nothing {}) => PendingStep::ResetFailures,
-        Step::Import(import) => PendingStep::Import(parts::read_imports(import.items)),
-    })
+    )
 }

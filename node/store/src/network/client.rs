@@ -335,7 +335,8 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
             }
             reply = client.install_snapshot(request) => {
                 let reply = reply.map_err(|status| unreachable(&status))?.into_inner();
-                let vote = codec::required(reply.vote, "the vote of a snapshot response");
+                let vote = codec::required(reply.vote, "the `vote` field of a Raft snapshot \
+                    response");
                 let vote = vote.map_err(|error| malformed(&error))?;
                 Ok(SnapshotResponse::new(codec::raft::read_vote(vote)))
             }

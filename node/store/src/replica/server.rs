@@ -151,7 +151,10 @@ impl Peer for PeerService {
         let parts = self.validate(request)?;
         let checkpoints = self.replica.checkpoints().clone();
         let received = receive_checkpoint::receive(checkpoints, parts).await?;
-        let vote = codec::required(received.head.vote, "the vote of a checkpoint");
+        let vote = codec::required(
+            received.head.vote,
+            "the `vote` field of a checkpoint header",
+        );
         let vote = codec::raft::read_vote(vote.map_err(malformed)?);
         let snapshot: SnapshotOf<TypeConfig, CheckpointData> = SnapshotOf::<TypeConfig, _> {
             meta: CheckpointMeta {

@@ -51,8 +51,9 @@ impl<T: FsObject> Default for NamedProvider<T> {
         let path = PropertySchema::new(
             "path",
             &[Kind::String],
-            "The path. A relative path is resolved against the directory in which the engine \
-             was running when it first used a relative path on this host.",
+            "The path on the engine's host. Relative paths are resolved against a fixed base \
+             directory. The base is recorded once per host: it is the engine's working directory \
+             when a relative path is first used.",
         )
         .required()
         .on_change(OnChange::Replace);

@@ -89,18 +89,21 @@ impl Default for WaitProvider {
             property(
                 "after",
                 Kind::Any,
-                "A value to wait for first. A change restarts the wait.",
+                "A value that must be available before the wait starts. Changing the value \
+                 restarts the wait.",
             ),
             number(
                 "cursor",
-                "The `cursor` of the previous wait for the same signal.",
+                "The `cursor` attribute of the previous wait for the same signal name. Signals up \
+                 to that position are skipped.",
             ),
         ];
         schema.attributes = vec![
             AttributeSchema::new(
                 "result",
                 Kind::Any,
-                "The signal's payload or `default`. For a sleep, `after`.",
+                "The signal's payload, or `default` if an optional signal times out. If `signal` \
+                 is not set, the value of `after`.",
             ),
             AttributeSchema::new(
                 "cursor",

@@ -225,7 +225,8 @@ fn scaled_group() -> TypeSchema {
         attribute(
             "outputs_list",
             Kind::List,
-            "An attribute of each member, as a list. Pass the attribute name as the next key.",
+            "A list with one attribute's value for each member. Name the attribute in `get_attr`, \
+             as in `[GROUP, outputs_list, ATTRIBUTE]`.",
         ),
         attribute(
             "current_size",
@@ -286,7 +287,11 @@ fn aws_scaled_group() -> TypeSchema {
             size("MinSize", "The minimum number of members.").required(),
             size("MaxSize", "The maximum number of members.").required(),
             size("DesiredCapacity", "The initial number of members."),
-            size("Cooldown", "Seconds for which signals are ignored."),
+            size(
+                "Cooldown",
+                "The number of seconds after scaling during which further scaling \
+                              signals are ignored.",
+            ),
             PropertySchema::new("VPCZoneIdentifier", &[Kind::List], "The members' subnet."),
         ],
     )

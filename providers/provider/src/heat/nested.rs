@@ -48,17 +48,19 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "known",
                 &[Kind::Any],
-                "The current values that determine how the template or group is expanded.",
+                "The current input values that determine which resources the nested template or \
+                 group contains.",
             ),
             PropertySchema::new(
                 "used",
                 &[Kind::Any],
-                "The values that the current expansion was computed from.",
+                "The input values from which the existing nested resources were generated.",
             ),
             PropertySchema::new(
                 "refused",
                 &[Kind::String],
-                "The reason why the current values cannot be used.",
+                "The reason why the nested resources cannot be generated from the current input \
+                 values.",
             ),
             PropertySchema::new(
                 "pause",
@@ -68,7 +70,7 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "round",
                 &[Kind::String],
-                "Identifies a rolling update. The pause occurs once per round.",
+                "The ID of the rolling update. The `pause` delay applies once for each ID.",
             ),
         ];
         schema.any_attribute = true;

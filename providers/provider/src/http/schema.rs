@@ -117,7 +117,8 @@ pub(super) fn schema() -> TypeSchema {
         ),
         text(
             "fencing_header",
-            "The header in which to send the fencing token, if the server rejects stale tokens.",
+            "The header in which to send the fencing token, an increasing number that lets the \
+             server reject delayed requests from earlier attempts.",
         ),
         PropertySchema::new(
             "timeout_seconds",

@@ -308,8 +308,8 @@ fn state_is_used_if_the_configuration_yields_another_value_or_none() {
     assert_contains(
         &notes,
         &[
-            "value of rehearsal_thing.base has the value from the state",
-            "place of rehearsal_thing.base has the value from the state",
+            "value of rehearsal_thing.base was copied from the state file",
+            "place of rehearsal_thing.base was copied from the state file",
         ],
     );
 }

@@ -375,8 +375,8 @@ fn print_new_cluster(
     }
     if cluster.missing > 0 {
         out.line(&format!(
-            "missing at least {} that other members had. If one of those members is still \
-             available, recover from its data directory instead",
+            "the recovered cluster is missing at least {} that other members had. If one of those \
+             members is still available, recover from its data directory instead",
             match cluster.missing {
                 1 => "1 log entry".to_owned(),
                 more => format!("{more} log entries"),
@@ -436,8 +436,8 @@ fn credential_lines(
         }
     };
     lines.push(certificates.to_owned());
-    let records =
-        "reviews are discarded. Repeat any later changes to policies, secrets and webhooks";
+    let records = "plan reviews are discarded. If you changed policies, secrets or webhooks after the \
+         restored state was saved, make those changes again";
     lines.push(records.to_owned());
     lines
 }

@@ -273,7 +273,7 @@ fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str
         "failed" if resource.observed == "absent" => ("create", resource.reason.clone()),
         "failed" => ("update", resource.reason.clone()),
         _ if resource.observed == "absent" || resource.physical_id.is_empty() => {
-            ("create", found("no object is known to exist"))
+            ("create", found("the object is missing or not created yet"))
         }
         "waiting" => ("none", resource.reason.clone()),
         _ => ("update", found("differs from the template")),

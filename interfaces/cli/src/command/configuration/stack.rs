@@ -66,7 +66,8 @@ pub(crate) async fn stack_of_directory(
             ),
             format!(
                 "to use a separate stack, pass --stack with another name; if this is the same \
-                 configuration, pass --stack {}, and apply with --tag '' to record the new origin",
+                 configuration, pass --stack {}, and apply with --tag '' to record the \
+                 configuration's new location",
                 name.name
             ),
         )),

@@ -170,7 +170,8 @@ pub(super) async fn check_cluster(session: &Session, expected_id: &str, path: &P
     }
     Err(Failure::with_hint(
         format!("{} is a plan for another cluster", path.display()),
-        "nothing was changed; use the --endpoints or directory of `anneal plan`",
+        "nothing was changed; pass the same --endpoints as for `anneal plan`, or, with local \
+         state, run this command in the directory where you created the plan",
     ))
 }
 

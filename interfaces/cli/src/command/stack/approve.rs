@@ -84,7 +84,10 @@ impl Approve {
         let deletion = deletion_state(client, &stack, wait_mode).await?;
         let reply = approve_all(client, &stack, &actions).await?;
         if !reply.changed {
-            output::note("note: the actions are no longer held, so nothing was approved");
+            output::note(
+                "note: the actions are no longer waiting for approval, so nothing was \
+                          approved",
+            );
         }
         let mut change = CommittedChange::from_reply(&stack, reply, "approved");
         // After waiting for a change, the CLI normally re-reads the stack's external objects, which

@@ -84,7 +84,10 @@ impl Impact {
             let name = &stack.row.name;
             let (rule, mut message) = if let Some(violation) = violation {
                 let subject = violation.subject;
-                let message = format!("stack {name} is frozen: the policy forbids {subject}");
+                let message = format!(
+                    "stack {name} is frozen and can run no actions, because the \
+                    namespace's policy forbids {subject}"
+                );
                 (violation.rule, message)
             } else if let Some(host) = host_outside_pool(state, compliance.policy, id) {
                 let message = format!(
@@ -143,8 +146,8 @@ fn missing_user(policy: &Policy, rules: &v1::NamespacePolicy) -> Option<PolicyWa
         || (rules.providers.as_ref()).is_none_or(|it| it.patterns.iter().any(allows_plugin))
         || (rules.provisioners.as_ref())
             .is_none_or(|it| it.patterns.iter().any(allows_provisioner));
-    let message = "the allowed commands, files or plugins use the member's own user, and so can \
-                   bypass the policy: add --user";
+    let message = "the policy allows commands, files or plugins, which run as the same OS user as \
+        the Anneal server and so can bypass the policy: add --user to run them as another user";
     (runs_programs && policy.user.is_none()).then(|| warning("user", "", message.to_owned()))
 }
 
@@ -174,7 +177,11 @@ fn exceeded_limits(
         policy.check_resources(usage.resources),
     ];
     results.into_iter().filter_map(Result::err).map(|it| {
-        let message = format!("the namespace cannot grow beyond {}", it.subject);
+        let message = format!(
+            "the namespace already exceeds its quota and cannot grow: the policy \
+            forbids {}",
+            it.subject
+        );
         warning(it.rule, "", message)
     })
 }

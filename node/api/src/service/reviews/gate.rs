@@ -78,8 +78,8 @@ impl Unplanned<'_> {
                               `removed` block, and run `anneal plan --request-review`"
                 .to_owned(),
             Self::Suspend => format!(
-                "a suspension has no plan, so an administrator must first run `anneal namespace \
-                 set {namespace} --require-approval destructive`"
+                "suspending a stack produces no plan to approve, so an administrator must first \
+                 run `anneal namespace set {namespace} --require-approval destructive`"
             ),
         }
     }

@@ -131,7 +131,7 @@ impl Reviews for Api {
             && !caller.has_role(Role::Operator, Some(&entry.review.namespace))
         {
             return Err(permission_denied(
-                "rejecting the plan of another identity requires the operator role",
+                "rejecting another user's plan requires the operator role",
             ));
         }
         let message = on_leader!(self, request, ReviewsClient, reject);
@@ -213,7 +213,10 @@ fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
             review.planned_by
         )
     } else if approver.token_created_ms > review.created_ms {
-        format!("{name} was created after the plan, and can approve only later plans")
+        format!(
+            "the access token of {name} was created after the plan, so it can approve only \
+            later plans"
+        )
     } else {
         return None;
     };
@@ -237,7 +240,7 @@ fn wrong_state(review: &v1::Review) -> Status {
             "review_required",
             "is not approved yet",
             format!(
-                "ask an operator other than the planner to {}",
+                "ask an operator other than the plan's author to {}",
                 run("approve")
             ),
         ),

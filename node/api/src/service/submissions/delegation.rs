@@ -53,7 +53,10 @@ impl Delegation {
             return Ok(None);
         };
         if !Permit::from_request(request)?.caller.is_member || !is_forwarded(replica, metadata)? {
-            return Err(permission_denied("only a member can delegate a plan"));
+            return Err(permission_denied(
+                "only a cluster member can ask another member to compute \
+                a plan",
+            ));
         }
         let observed_ms = metadata.get(OBSERVED_MS);
         Ok(Some(Self {

@@ -90,8 +90,11 @@ pub(super) fn apply(
     removals.choose_members(count, &unmatched);
     for entry in &unmatched {
         let effect = match removals.removed.contains(entry) {
-            true => "no new member gets this name",
-            false => "list a member's name or its value in `refs_map`",
+            true => "new members of the group will skip this name",
+            false => {
+                "identify the member to remove by its name or by its value in the group's \
+                 `refs_map` attribute"
+            }
         };
         removals.warnings.push(format!(
             "{} matches no member of {} and removes nothing; {effect}",
@@ -181,7 +184,7 @@ fn entries(
             warnings.push("keys other than `resource_list` are ignored".to_owned());
         }
         if listed.contains(&Json::Null) {
-            warnings.push("a null entry of `resource_list` removes nothing".to_owned());
+            warnings.push("a null entry in `resource_list` is ignored".to_owned());
         }
         entries.extend(listed.iter().filter_map(reference_text));
     }
