@@ -11,6 +11,7 @@ pub mod log;
 pub(crate) mod pinned;
 mod reseal;
 pub mod state;
+mod tables;
 mod write_behind;
 
 use std::{io, ops::Deref};

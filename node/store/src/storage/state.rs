@@ -31,7 +31,7 @@ use super::{
     generation::RowOp,
     io_error, minimize_info_log,
     pinned::RowSnapshot,
-    reseal,
+    reseal, tables,
     write_behind::WriteBehind,
 };
 use tokio::sync::watch;
@@ -345,7 +345,9 @@ pub(super) fn database(path: &Path, families: &[&str]) -> io::Result<DB> {
     let descriptors = families
         .iter()
         .map(|name| ColumnFamilyDescriptor::new(*name, family_options(&cache)));
-    DB::open_cf_descriptors(&options, path, descriptors).map_err(|error| {
+    let opened = DB::open_cf_descriptors(&options, path, descriptors);
+    let checked = opened.and_then(|db| tables::check_first_blocks(&db).map(|()| db));
+    checked.map_err(|error| {
         let error = io_error(error);
         let text = format!("cannot open the state in {}: {error}", path.display());
         io::Error::new(error.kind(), text)
