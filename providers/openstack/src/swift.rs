@@ -123,7 +123,7 @@ async fn read_container(call: &Call<'_>, name: &str) -> Result<Option<Value>, Fa
     if !headers.contains_key("x-container-object-count") {
         return Err(malformed(
             &CONTAINERS,
-            "the response describes no container",
+            "the response has no X-Container-Object-Count header",
         ));
     }
     let is_private = |name: &str| name == TAG_HEADER || name.contains("temp-url-key");

@@ -349,5 +349,5 @@ fn is_ours(ctx: &CallContext, spec: &CommandSpec) -> Result<bool, Failure> {
 }
 
 fn unknown_read_command() -> Failure {
-    Failure::cannot_tell("cannot read the object: its `read` command is not known")
+    Failure::cannot_tell("cannot read the object: no `read` command is stored for this resource")
 }

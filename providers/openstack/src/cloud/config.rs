@@ -117,8 +117,9 @@ impl CloudEntry {
         settings.set("auth_url", default.get("auth_url"));
         settings.set("trust_id", Some(trust));
         settings.is_trustee = true;
-        settings.label =
-            Some("the cloud (using the trust of the user who submitted the stack)".to_owned());
+        settings.label = Some(
+            "the cloud (with the Keystone trust of the user who submitted the stack)".to_owned(),
+        );
         Ok(settings)
     }
 }

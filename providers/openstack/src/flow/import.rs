@@ -172,7 +172,8 @@ impl Flow<'_> {
             return Ok(());
         }
         Err(Failure::refused(format!(
-            "its status is {state}. The object was left untouched: repair it or reset its state, then retry"
+            "the object's status is {state}. It was left untouched: repair it or reset its \
+             state, then retry"
         )))
     }
 
@@ -187,7 +188,8 @@ impl Flow<'_> {
             return Ok(());
         }
         Err(Failure::refused(format!(
-            "{}. Only a replacement could change this: declare the object as it is",
+            "{}. These properties cannot be updated in place; change the template to match the \
+             existing object",
             conflicts.join("; ")
         )))
     }
@@ -208,7 +210,10 @@ impl Flow<'_> {
             .partition(|name| declared.contains(name) && !self.is_disruptive(name));
         for (names, outcome) in [
             (drift, "treated as drift"),
-            (retained, "left unchanged until the template changes it"),
+            (
+                retained,
+                "the current values are kept until you change these properties in the template",
+            ),
         ] {
             let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
             if !names.is_empty() {

@@ -286,7 +286,7 @@ impl CommandProvider {
     ) -> Result<Applied, Failure> {
         let Some(spec) = CommandSpec::from_prior_or_host(ctx, prior)? else {
             return Err(Failure::refused(
-                "cannot delete the object: its `delete` command is not known",
+                "cannot delete the object: no `delete` command is stored for this resource",
             ));
         };
         // After a failed create, Anneal's first release claimed any object that it found, even an

@@ -159,7 +159,7 @@ pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
 pub(super) fn expired_error() -> Failure {
     Failure::nothing_done(
         FailureClass::Aborted,
-        "the lease or the call's deadline expired before the operation started",
+        "the file operation was not started because it timed out or the engine's lease expired",
     )
 }
 
@@ -173,18 +173,15 @@ pub(super) fn mount_point_error(path: &Path) -> Failure {
     Failure::nothing_done(FailureClass::Transient, message)
 }
 
-/// Converts an I/O error that occurred before any side effect.
-pub(super) fn error_before_effect(operation: &str, path: &Path, error: &io::Error) -> Failure {
-    Failure::nothing_done(classify(error), error_message(operation, path, error))
+/// Converts an I/O error that occurred before any side effect. `context` precedes the path in the
+/// message, as in "cannot read".
+pub(super) fn error_before_effect(context: &str, path: &Path, error: &io::Error) -> Failure {
+    Failure::nothing_done(classify(error), error_message(context, path, error))
 }
 
 /// Converts an I/O error after which the operation may or may not have taken effect.
-pub(super) fn error_with_unknown_outcome(
-    operation: &str,
-    path: &Path,
-    error: &io::Error,
-) -> Failure {
-    Failure::unknown_outcome(classify(error), error_message(operation, path, error))
+pub(super) fn error_with_unknown_outcome(context: &str, path: &Path, error: &io::Error) -> Failure {
+    Failure::unknown_outcome(classify(error), error_message(context, path, error))
 }
 
 /// Returns `true` if the error means that the path does not exist.
@@ -208,14 +205,14 @@ pub(super) fn conflict(path: &Path, owner: &TagOwner, hint: &str) -> Applied {
     }
 }
 
-fn error_message(operation: &str, path: &Path, error: &io::Error) -> String {
+fn error_message(context: &str, path: &Path, error: &io::Error) -> String {
     let hint = match error.kind() {
         io::ErrorKind::NotFound if !parent(path).exists() => {
             " (the parent directory does not exist)"
         }
         _ => "",
     };
-    format!("cannot {operation} {}: {error}{hint}", path.display())
+    format!("{context} {}: {error}{hint}", path.display())
 }
 
 fn classify(error: &io::Error) -> FailureClass {

@@ -63,7 +63,7 @@ fn absent_because(reason: String) -> Result<Observed, Failure> {
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
     Failure {
         class: FailureClass::Transient,
-        ..error_before_effect("read", path, error)
+        ..error_before_effect("cannot read", path, error)
     }
 }
 

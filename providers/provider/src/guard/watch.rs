@@ -135,7 +135,9 @@ fn run_guarded(
                 message,
             });
         }
-        Some(Err(error)) => return not_started(format!("cannot lock the instance: {error}")),
+        Some(Err(error)) => {
+            return not_started(format!("cannot acquire the resource's lock file: {error}"));
+        }
     };
     if let Err(message) = check_runnable(request) {
         return not_started(message);

@@ -147,13 +147,13 @@ fn variables() -> [PropertySchema; 3] {
         keys.push(
             PropertySchema::new("replace_on_change", &[Kind::Boolean], description).default(false),
         );
-        let value = "The value, if the config itself provides one.";
+        let value = "A value for this input, set in the config instead of the deployment.";
         keys.push(PropertySchema::new("value", &[Kind::Any], value));
     }
     let error = PropertySchema::new(
         "error_output",
         &[Kind::Boolean],
-        "Whether a value for this output indicates a failure.",
+        "Whether the deployment fails if the server sets this output.",
     );
     [
         PropertySchema::new(

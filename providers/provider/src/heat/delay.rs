@@ -40,12 +40,13 @@ impl Default for DelayProvider {
             seconds("min_wait", "The minimum delay, in seconds.").default(0),
             seconds(
                 "max_jitter",
-                "The maximum random delay added to `min_wait`, in units of `jitter_multiplier`.",
+                "Adds a random delay to `min_wait`, of up to `max_jitter` times \
+                 `jitter_multiplier` seconds.",
             )
             .default(0),
             seconds(
                 "jitter_multiplier",
-                "The number of seconds per unit of `max_jitter`.",
+                "The factor by which the random delay (`max_jitter`) is multiplied.",
             )
             .default(1.0),
             PropertySchema::new(

@@ -68,11 +68,12 @@ impl Default for WaitProvider {
             property(
                 "signal",
                 Kind::String,
-                "The name of the signal. Omit the name to sleep.",
+                "The name of the signal to wait for. If omitted, the resource waits only for the \
+                 time set by `seconds` or `until`.",
             ),
             number(
                 "seconds",
-                "The duration of the sleep, or the signal's timeout.",
+                "The number of seconds to wait. If `signal` is set, this is the timeout.",
             ),
             number("until", "The deadline, in seconds since the Unix epoch."),
             property(
@@ -94,16 +95,16 @@ impl Default for WaitProvider {
             ),
             number(
                 "cursor",
-                "The `cursor` attribute of the previous wait for the same signal name. Signals up \
-                 to that position are skipped.",
+                "Skips signals that an earlier resource has already consumed. Set this to that \
+                 resource's `cursor` attribute.",
             ),
         ];
         schema.attributes = vec![
             AttributeSchema::new(
                 "result",
                 Kind::Any,
-                "The signal's payload, or `default` if an optional signal times out. If `signal` \
-                 is not set, the value of `after`.",
+                "The payload of the received signal. Returns the `default` property if an \
+                 optional signal times out, and the `after` property if `signal` is not set.",
             ),
             AttributeSchema::new(
                 "cursor",

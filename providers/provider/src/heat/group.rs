@@ -52,8 +52,8 @@ fn refs_map() -> AttributeSchema {
 }
 
 fn per_member_attribute(name: &str) -> AttributeSchema {
-    let description =
-        "An attribute of each member, by member name. Pass the attribute name as the next key.";
+    let description = "A map from each member's name to one of its attributes. Append the \
+                       attribute's name to the `get_attr` arguments.";
     attribute(name, Kind::Map, description)
 }
 
@@ -89,13 +89,13 @@ fn resource_group() -> TypeSchema {
     let removed = PropertySchema::new(
         "resource_list",
         &[Kind::List],
-        "Member names, or references as shown by `refs_map`.",
+        "The members to remove, by name or by the id shown in `refs_map`.",
     );
     let mode = PropertySchema::new(
         "removal_policies_mode",
         &[Kind::String],
-        "Whether to add to the previously removed members (append) or to replace that list \
-         (update).",
+        "Whether `removal_policies` extends (`append`) or replaces (`update`) the list of \
+         members removed so far.",
     );
     schema.properties = vec![
         member("resource_def", type_name),
@@ -106,7 +106,8 @@ fn resource_group() -> TypeSchema {
         PropertySchema::new(
             "index_var",
             &[Kind::String],
-            "A placeholder that is replaced by the member's name in its properties.",
+            "A placeholder to use in the properties of `resource_def`. It expands to each \
+             member's index.",
         )
         .default("%index%")
         .on_change(OnChange::Replace),
@@ -203,11 +204,11 @@ fn scaled_group() -> TypeSchema {
         size("max_size", "The maximum number of members.").required(),
         size(
             "desired_capacity",
-            "The number of members until a scaling policy resizes the group.",
+            "The desired number of members. Scaling policies can resize the group later.",
         ),
         size(
             "cooldown",
-            "Seconds for which signals are ignored after the group is scaled.",
+            "How long to ignore scaling signals after the group is resized, in seconds.",
         ),
         PropertySchema {
             nested: Some(Nested::Keys(batch)),
@@ -252,7 +253,8 @@ fn launched_group(name: &str, description: &str, own: Vec<PropertySchema>) -> Ty
         PropertySchema::new(
             "AvailabilityZones",
             &[Kind::List],
-            "Has no effect on placement, but a change replaces the group.",
+            "The group's availability zones. They do not affect placement, but changing them \
+             replaces the group.",
         )
         .required()
         .on_change(OnChange::Replace),

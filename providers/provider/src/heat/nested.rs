@@ -48,8 +48,8 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "known",
                 &[Kind::Any],
-                "The current input values that determine which resources the nested template or \
-                 group contains.",
+                "The latest values of the inputs used to generate the nested resources, such as \
+                 a group's `count`.",
             ),
             PropertySchema::new(
                 "used",

@@ -76,8 +76,8 @@ impl Dialect {
             "The change in size, the exact size or the percentage change, depending on `{}`.",
             self.adjustment_type
         );
-        let cooldown = "Seconds after scaling ends in which signals are ignored. Defaults to the \
-                        group's cooldown.";
+        let cooldown = "How long to ignore scaling signals after the group is resized, in \
+                        seconds. Defaults to the group's cooldown.";
         let min_step = "The minimum number of members to add or remove in a percentage change.";
         schema.properties = vec![
             of(self.group, Kind::String, group).required(),

@@ -62,12 +62,12 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
         ),
         Some(_) => None,
         None if spec.finder().is_some() => Some(
-            "`find` filters by {instance} or {key}, which had different values in the lost \
-                  cluster, so it cannot find an object that the lost cluster created",
+            "`find` filters by {instance} or {key}. These values differ between Anneal clusters, \
+             so objects created by the previous cluster cannot be found",
         ),
         None if spec.idempotency_header.is_some() => Some(
             "the resource has no `find` request to detect an existing object, and its \
-                  idempotency key differs from the key that the lost cluster sent",
+             idempotency key differs from the key that the previous Anneal cluster sent",
         ),
         None => Some("the resource has no `find` request to detect an existing object"),
     }

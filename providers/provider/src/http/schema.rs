@@ -96,11 +96,10 @@ pub(super) fn schema() -> TypeSchema {
         ),
         action(
             "find",
-            "The request that finds the object after an interrupted create, using a tag that \
-             the create sent ({instance} or {key}). The method defaults to GET. An object \
-             found without a tag is accepted only if it did not exist before the create. \
-             Without `find` or `idempotency_header`, an operator must resolve an interrupted \
-             create.",
+            "The request that finds the object after an interrupted create. The method defaults \
+             to GET. Send {instance} or {key} in `create` and search for that value here. \
+             Otherwise, a match counts only if it did not exist before the create. Without `find` \
+             or `idempotency_header`, an operator must resolve an interrupted create.",
             Some(items),
         ),
         text("id", "A JSON pointer to the id in the response.").default(DEFAULT_ID),

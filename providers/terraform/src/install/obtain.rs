@@ -311,7 +311,7 @@ pub(super) fn commit_staged(
     let sha256 = staged.sha256.clone();
     if let Some(wanted) = request.sha256.as_ref().filter(|wanted| **wanted != sha256) {
         return Err(digest_mismatch(
-            &format!("the available build of {version}"),
+            &format!("the provider executable for version {version}"),
             &sha256,
             wanted,
         ));

@@ -35,11 +35,11 @@ fn check(
         (true, true) => {}
         (true, false) => faults.report(
             &at,
-            "the object was planned, but is not in the configuration",
+            "the provider planned a resource that is not in the configuration",
         ),
         (false, true) => faults.report(
             &at,
-            "the object is in the configuration, but was not planned",
+            "the provider's plan omits a resource that is in the configuration",
         ),
         (false, false) => faults.members(
             &at,
@@ -176,7 +176,10 @@ impl Violations<'_> {
             // configured block. Only check that no planned block is unknown.
             Nesting::Set => {
                 if planned.items().iter().any(Value::is_unknown) {
-                    self.report(at, "the plan contains an unknown block");
+                    self.report(
+                        at,
+                        "the provider marked an entire block as unknown until apply",
+                    );
                 }
             }
             Nesting::Single | Nesting::Group => self.members(at, of, step),
@@ -208,7 +211,7 @@ impl Violations<'_> {
         for name in planned.keys().filter(|name| !wanted.contains_key(*name)) {
             self.report(
                 &at.name(name),
-                "the element was planned, but is not in the configuration",
+                "the provider planned a map key that is not in the configuration",
             );
         }
         for name in wanted.keys() {

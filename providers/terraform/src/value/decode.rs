@@ -251,7 +251,7 @@ fn describe_marker(marker: Marker) -> &'static str {
         Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => "binary data",
         marker if is_text(marker) => "text",
         marker if is_extension(marker) => "an unknown value",
-        Marker::Reserved => "a reserved marker byte",
+        Marker::Reserved => "an invalid MessagePack type byte (0xc1)",
         _ => "an integer",
     }
 }

@@ -117,7 +117,7 @@ fn plan_that_contradicts_configuration_is_reported() {
         (
             json!({"map": {"a": {}}}),
             json!({"map": {"a": {}, "b": {}}}),
-            "map.b: the element was planned, but is not in the configuration",
+            "map.b: the provider planned a map key that is not in the configuration",
         ),
         (
             json!({"single": {}}),
