@@ -56,7 +56,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("dangling_reference", "A resource depends on a resource that does not exist."),
     ("deleting", "The stack is being deleted."),
     ("duplicate_resource", "A change lists the same resource twice."),
-    ("engine_not_live", "The engine has expired or registered again."),
+    ("engine_not_live", "The engine's lease has expired, or a newer registration replaced it."),
     ("has_object", "The resource already manages an object with a different physical id."),
     ("history_gone", "The events after the requested position have expired."),
     ("host_is_live", "The host cannot be forgotten while an engine is still running on it."),
@@ -92,7 +92,7 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("plan_unknown", "The approved plan cannot be verified, because a provider failed to plan the \
         change again."),
     ("policy_violation", "The namespace's policy forbids the request."),
-    ("rejected", "The state machine rejected the request for another reason."),
+    ("rejected", "The cluster rejected the request; the error message gives the reason."),
     ("request_too_old", "The request id is too old for the cluster to check whether the request \
         already ran."),
     ("resource_not_found", "The resource does not exist."),
@@ -105,7 +105,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("revision_gone", "The revision has expired from the history."),
     ("revision_not_found", "The revision does not exist."),
     ("rollback_not_due", "No automatic rollback of the revision is pending."),
-    ("self_approval", "The approval was rejected, because the approver may be the plan's author."),
+    ("self_approval", "The approval was rejected, because Anneal cannot verify that the approver \
+        and the plan's author are different people."),
     ("stack_changed", "The stack changed while it was being read."),
     ("stack_exists", "A stack with that name already exists."),
     ("stack_not_found", "The stack does not exist."),

@@ -87,7 +87,7 @@ impl Provider {
         match document["issuer"].as_str().unwrap_or_default() {
             issuer if issuer == self.issuer => Ok(Metadata(document)),
             other => Err(self.unavailable(&format!(
-                "the discovery document names the issuer {}, and `url` must match exactly",
+                "`url` must exactly match the issuer in the discovery document, which is {}",
                 quoted(other)
             ))),
         }

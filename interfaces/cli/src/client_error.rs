@@ -110,7 +110,7 @@ fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
         ),
     };
     let message = format!(
-        "{cause}; the request may have been committed, or may still be (request ID \
+        "{cause}; the request may have been committed, or may still be committed (request ID \
          {request_id}){}",
         format_attempts(attempts)
     );

@@ -47,7 +47,7 @@ const HOT_DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "resource_facade",
-        "Returns the metadata or a policy that the parent template sets on this resource.",
+        "Returns the metadata, deletion_policy or update_policy of the parent resource.",
     ),
     ("str_replace", "Replaces placeholders in a string."),
     (
@@ -119,7 +119,7 @@ const CFN_DESCRIPTIONS: &[(&str, &str)] = &[
     ("Fn::Replace", "Replaces placeholders in a string."),
     (
         "Fn::ResourceFacade",
-        "Returns the metadata or a policy that the parent template sets on this resource.",
+        "Returns the metadata, deletion_policy or update_policy of the parent resource.",
     ),
     ("Fn::Select", "Selects an item from a list or map."),
     ("Fn::Split", "Splits a string into a list."),

@@ -132,7 +132,8 @@ impl<'a> Migration<'a> {
         let state = &backup.state;
         if (&state.cluster_id, &state.namespace) != (&self.cluster_id, &self.namespace) {
             let message = format!(
-                "stack {name} has an unfinished move between Heat and namespace {} of cluster {}",
+                "an earlier move of stack {name} between Heat and Anneal (namespace {} of cluster \
+                 {}) did not finish",
                 state.namespace, state.cluster_id
             );
             let hint = "to finish that move, run its command again with the same --endpoints and \

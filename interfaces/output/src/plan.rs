@@ -176,10 +176,13 @@ fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> Str
     }
     if !summary.refreshed && resources.iter().any(|it| it.action == "unchanged") {
         let age = match summary.observed_ms {
-            0 => "were not read for this plan".to_owned(),
-            at => format!("were last read {} ago", text::span(elapsed_since(at))),
+            0 => "Unchanged objects were not read for this plan.".to_owned(),
+            at => format!(
+                "Unchanged objects were last read {} ago.",
+                text::span(elapsed_since(at))
+            ),
         };
-        notes.push(format!("Unchanged objects {age}."));
+        notes.push(age);
         notes.push("To read them now, use `anneal plan --refresh`.".to_owned());
     }
     notes.iter().map(|note| paragraph(note, 0)).collect()

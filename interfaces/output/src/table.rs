@@ -465,7 +465,7 @@ fn releases(members: &[v1::MemberRelease]) -> String {
         let release = match (member.reachable, member.version.as_str()) {
             (false, _) => "unreachable".to_owned(),
             (true, "") => format!(
-                "an early release, supports feature level {}",
+                "version unknown, supports feature level {}",
                 member.newest_level
             ),
             (true, version) => format!("{version}, supports feature level {}", member.newest_level),

@@ -156,8 +156,8 @@ impl Conversion {
                 let address = self.address(&resource.name);
                 return Err(Error::with_hint(
                     format!("import aborted: cannot evaluate {name} of {address}: {reason}"),
-                    "using the value from the state file instead would change the object; set the \
-                     missing variables in terraform.tfvars or as TF_VAR_NAME",
+                    "set the missing variables in terraform.tfvars or as TF_VAR_NAME; without \
+                     them, the import would change the object",
                 ));
             }
         }
@@ -172,9 +172,9 @@ impl Conversion {
                      apply them during the import"
                 }
                 false => {
-                    "pass the directory of the .tf files with --configuration, since they may \
-                     contain further settings such as default_tags, or pass --accept-changes to \
-                     apply the changes"
+                    "the state file may lack settings such as default_tags; pass the \
+                    directory of the .tf files with --configuration. To apply the changes anyway, \
+                    pass --accept-changes"
                 }
             },
         ))

@@ -48,17 +48,17 @@ fn recorded_values(object: &ImportedObject) -> Vec<String> {
     for (name, source) in &object.included {
         if matches!(source, Source::State(_)) && object.configured(name).is_some() {
             notes.push(format!(
-                "{name} of {address} was copied from the state file, because the configuration \
-                 yields a different value"
+                "argument {name} of {address} differs between the .tf files and the state file; \
+                 the template uses the value from the state file"
             ));
         }
     }
     let ignored = object.included_but_ignored();
     if !ignored.is_empty() {
         notes.push(format!(
-            "{address} ignores changes to {}; the template uses `drift: report` instead, so drift \
-             is not repaired, but the next update of {} resets these properties to the template's \
-             values",
+            "{address} ignores changes to {}; the template uses `drift: report` instead of \
+             `ignore_changes`. Drift is not repaired, but the next update of {} resets these \
+             properties to the template's values",
             ignored.join(", "),
             object.name,
         ));

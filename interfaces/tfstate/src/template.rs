@@ -21,7 +21,7 @@ use crate::{ADDRESS_KEY, notes, recorded};
 /// serialized, this key is replaced with a YAML comment.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
 const DEFAULTS_COMMENT: &str =
-    "# Possibly a provider default: removing it changes nothing at present.";
+    "# The properties below may be provider defaults. The plan is the same without them.";
 
 /// Generates the template that declares the imported `objects`. Stores the template in `generated`,
 /// and returns `generated`.
@@ -227,16 +227,16 @@ fn outputs(
     }
     let skipped = [
         (
-            "sensitive outputs whose source attributes are not secret",
+            "skipped sensitive outputs that Anneal would show unmasked",
             hidden,
         ),
         (
-            "outputs whose values could not be matched to a resource attribute",
+            "skipped outputs whose values could not be matched to a resource attribute",
             untraced,
         ),
     ];
     let skipped = skipped.iter().filter(|(_, names)| !names.is_empty());
-    notes.extend(skipped.map(|(kind, names)| format!("skipped {kind}: {}", names.join(", "))));
+    notes.extend(skipped.map(|(note, names)| format!("{note}: {}", names.join(", "))));
     outputs
 }
 

@@ -326,7 +326,7 @@ impl SignedCertificate {
 
     fn print(&self, ctx: &CliContext, description: &str, next: &str) -> Outcome {
         let cap_note = if self.is_capped {
-            " (limited by the CA's expiry)"
+            " (a certificate cannot outlive its CA)"
         } else {
             ""
         };

@@ -39,7 +39,8 @@ async fn note_unfinished_work(session: &Session, stack: &StackName) {
         _ => return,
     };
     output::note(&format!(
-        "note: no command is running in this directory, so no action is in progress; {}",
+        "note: no action is in progress, because with local state, actions run only while a \
+         command is running; {}",
         continuation_hint(stack, goal)
     ));
 }

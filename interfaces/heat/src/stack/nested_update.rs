@@ -102,7 +102,8 @@ fn take_parameters(body: &mut JsonObject, files: &[Text]) -> Result<JsonObject, 
                 Value::Object(values) if name == "parameters" => parameters.extend(values),
                 section if is_empty(&section) => {}
                 _ => {
-                    let reason = format!("A nested stack shares the root stack's {name:?}");
+                    let reason =
+                        format!("A nested stack cannot set the environment section {name:?}");
                     return Err(unsupported(&reason));
                 }
             }
@@ -166,7 +167,8 @@ fn changed_members(current: &Value, wanted: &Value) -> Result<JsonObject, ApiErr
         }
         if json!(change).to_string().contains(MASK) {
             return Err(ApiError::bad_request(format!(
-                "resources.{name}: a changed value contains {MASK}; replace the mask with the secret"
+                "resources.{name}: a changed value contains {MASK}, the placeholder for a hidden \
+                 value; specify the actual value"
             )));
         }
         if !change.is_empty() {

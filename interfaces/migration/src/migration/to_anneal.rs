@@ -96,8 +96,8 @@ impl Migration<'_> {
     async fn snapshot_blocker(&self, name: &str, id: &str) -> Result<Option<String>, Error> {
         let listing = self.heat.part(name, id, "snapshots").await?;
         let has_snapshots = listing["snapshots"].get(0).is_some();
-        let reason = "the stack has snapshots, which are not moved, and which Heat deletes with \
-                      their backups when it abandons a stack; first delete the snapshots";
+        let reason = "the stack has snapshots, which cannot be moved to Anneal. Heat would delete \
+            them and their backups during the move; first delete the snapshots";
         Ok(has_snapshots.then(|| reason.to_owned()))
     }
 

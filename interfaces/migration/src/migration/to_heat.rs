@@ -226,9 +226,9 @@ impl Migration<'_> {
                         "Heat already has a stack named {name} that may manage the same \
                              objects as the stack being moved"
                     ),
-                    "if the Heat stack manages these objects, delete the saved export; otherwise \
-                     return the stack to Anneal by passing the saved export to `anneal stack \
-                     adopt`",
+                    "check whether the Heat stack manages these objects. If so, delete the saved \
+                     export. If not, pass the saved export to `anneal stack adopt` to return the \
+                     stack to Anneal",
                 ));
             }
             (None, None) => {

@@ -126,7 +126,9 @@ impl Fetcher {
             Package::Directory(path) => return Err(format!("{path} is not a directory")),
             Package::Http(url) => match ArchiveUrl::parse(url)? {
                 Some(archive) => self.download_archive(&archive, to)?,
-                None if hops == 0 => return Err("the source redirects too often".to_owned()),
+                None if hops == 0 => {
+                    return Err("the module source has too many redirects".to_owned());
+                }
                 None => {
                     let location = self.runtime.block_on(ModuleClient::redirection(url));
                     let next = remote_source(&location.map_err(describe)?)?;

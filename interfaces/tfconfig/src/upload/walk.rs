@@ -20,8 +20,7 @@ const MAX_BYTES: u64 = 256 << 20;
 const MAX_FILES: usize = 9_990;
 
 const IGNORE_FILE: &str = ".terraformignore";
-const IGNORE_HINT: &str =
-    "List the files that the configuration does not need in .terraformignore.";
+const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
 
 /// The signature that identifies a Terraform plan file, and its byte offset. A plan file is a zip
 /// archive whose first entry is named `tfplan`.

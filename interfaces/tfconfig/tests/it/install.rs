@@ -255,7 +255,7 @@ fn failed_download_leaves_the_installed_module_intact() {
         ("missing.zip?token=hidden", "was not found"),
         ("module.zip//missing", "no directory `missing`"),
         ("module.tar.xz", "`xz` archives are not supported"),
-        ("loop", "redirects too often"),
+        ("loop", "too many redirects"),
         (&checksum, "`checksum` requires"),
     ] {
         let error = fixture.error(&url(path), None);

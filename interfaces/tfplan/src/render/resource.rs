@@ -90,7 +90,7 @@ fn cause(reason: ActionReason) -> Option<&'static str> {
         }
         ActionReason::ReadBecauseConfigUnknown => "because some arguments are not known yet",
         ActionReason::ReadBecauseDependencyPending => "because a dependency has pending changes",
-        ActionReason::ReadBecauseCheckNested => "to evaluate its check block again",
+        ActionReason::ReadBecauseCheckNested => "because the data source is in a check block",
     })
 }
 

@@ -52,13 +52,13 @@ pub(crate) struct Inspect {
 /// Arguments of `anneal cluster restore`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "After restoring, start the member with `anneal serve --data-dir DIR`. The member probes \
-     the actions that were in progress, but does not create, update or delete anything until \
-     you run `anneal cluster resume`, which first lists the pending actions. Add more \
-     members with --join.\n\nA backup does not record which credentials were revoked after \
-     it was written, so a restore revokes every token that you do not keep. Certificates \
-     stay valid, because members need theirs to form the cluster, unless you pass \
-     --revoke-certificates."
+    after_help = "After restoring, start the member with `anneal serve --data-dir DIR`. The \
+    member checks the outcome of the actions that were in progress, but does not create, update \
+    or delete anything until you run `anneal cluster resume`, which first lists the pending \
+    actions. Add more members with --join.\n\n\
+    A backup does not record which credentials were revoked after it was written, so a restore \
+    revokes every token that you do not keep. Certificates stay valid, because members need \
+    theirs to form the cluster, unless you pass --revoke-certificates."
 )]
 pub(crate) struct Restore {
     /// Backup file
@@ -408,36 +408,43 @@ fn credential_lines(
     certificates_revoked: bool,
 ) -> Vec<String> {
     let mut lines = Vec::new();
+    let count = |tokens: &[TokenName]| text::pluralize(tokens.len() as u64, "token");
     let groups = [
         (
             revoked,
-            "revoked, because a backup does not record later revocations. Create new tokens, or \
-             restore again with --keep-token ID",
+            format!(
+                "{} revoked, because a backup cannot show which tokens are still trusted. Create \
+                 new tokens, or restore again with --keep-token ID",
+                count(revoked)
+            ),
         ),
         (
             kept,
-            "kept. Revoke again any that the lost cluster revoked later: anneal token revoke ID",
+            format!(
+                "{} kept. If you revoked a token after this data was saved, revoke it again: \
+                 anneal token revoke ID",
+                count(kept)
+            ),
         ),
     ];
-    for (tokens, fate) in groups.into_iter().filter(|(tokens, _)| !tokens.is_empty()) {
-        let count = text::pluralize(tokens.len() as u64, "token");
-        lines.push(format!("{count} {fate}"));
+    for (tokens, heading) in groups.into_iter().filter(|(tokens, _)| !tokens.is_empty()) {
+        lines.push(heading);
         let line = |token: &TokenName| format!("  {}  {}", token.id, text::printable(&token.name));
         lines.extend(tokens.iter().map(line));
     }
     let certificates = match certificates_revoked {
         true => {
-            "TLS certificates issued until now are revoked. Renew those of all members and \
-             clients: anneal tls member|client --renew"
+            "all existing TLS certificates are revoked. Renew every member and client \
+            certificate: anneal tls member|client --renew"
         }
         false => {
-            "TLS certificates are kept, even those that the lost cluster revoked later. Revoke \
-             these again: anneal cluster revoke FILE"
+            "TLS certificates are kept. If you revoked a certificate after this data was \
+            saved, revoke it again: anneal cluster revoke FILE"
         }
     };
     lines.push(certificates.to_owned());
-    let records = "plan reviews are discarded. If you changed policies, secrets or webhooks after the \
-         restored state was saved, make those changes again";
+    let records = "plan reviews are discarded. If you changed policies, secrets or webhooks after \
+        this data was saved, make those changes again";
     lines.push(records.to_owned());
     lines
 }

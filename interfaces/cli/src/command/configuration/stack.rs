@@ -65,9 +65,9 @@ pub(crate) async fn stack_of_directory(
                 &tag[SOURCE_TAG.len()..]
             ),
             format!(
-                "to use a separate stack, pass --stack with another name; if this is the same \
-                 configuration, pass --stack {}, and apply with --tag '' to record the \
-                 configuration's new location",
+                "to use a separate stack, pass --stack with another name; if the configuration \
+                 has moved, pass --stack {}, and apply with --tag '' to reset the stack's tags, \
+                 which record the old location",
                 name.name
             ),
         )),

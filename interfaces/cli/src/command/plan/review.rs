@@ -308,8 +308,8 @@ async fn apply(
     let summary = details.plan.and_then(|it| it.summary);
     if summary.is_some_and(|it| !it.deferred.is_empty()) {
         output::note(
-            "note: some blocks could not be planned until this plan was applied; to request a \
-             review of their changes, run `anneal plan --request-review` again",
+            "note: the applied plan did not include the deferred blocks; to request a \
+            review of their changes, run `anneal plan --request-review` again",
         );
     }
     Ok(())

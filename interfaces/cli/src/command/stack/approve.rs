@@ -22,11 +22,12 @@ const MAX_ACTIONS_PER_REQUEST: usize = 1000;
 /// Arguments of `anneal stack approve`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Anneal holds the deletion or replacement of a stateful object if no plan or submitted \
-     change asked for it, and holds repairs that look wrong. The command shows these actions, \
-     asks for confirmation, and approves only the actions that it showed. Without a terminal and \
-     without --yes, the command changes nothing. With local state, the command always waits for \
-     the approved actions."
+    after_help = "Anneal waits for approval before it deletes or replaces a stateful \
+    object, unless a plan or submitted change requested that action. Risky drift repairs also \
+    need approval, for example when many objects seem to be missing at once. The command shows \
+    these actions, asks for confirmation, and approves only the actions that it showed. Without a \
+    terminal and without --yes, the command changes nothing. With local state, the command always \
+    waits for the approved actions."
 )]
 pub(crate) struct Approve {
     #[command(flatten)]

@@ -366,8 +366,8 @@ async fn note_report_limits(client: &Client, stack: &StackName, has_unrecorded_d
     };
     if has_unrecorded_drift && !current.language.is_empty() {
         output::note(
-            "note: --report-only does not record the drift; to include the drift in a plan or an \
-             apply, pass -refresh=true",
+            "note: --report-only does not save its results; for `anneal plan` or `anneal \
+            apply` to detect this drift, pass -refresh=true",
         );
     }
     let counts = current.counts.unwrap_or_default();

@@ -267,7 +267,7 @@ impl<'a> Applier<'a> {
             self.show(plan)?;
             return Err(incomplete(
                 "the remaining (deferred) changes would update, replace or delete existing \
-                 objects, but --yes approves deferred changes only if they do none of these",
+                 objects, which --yes does not approve",
             ));
         }
         let reviewed = self.review(request, plan).await;

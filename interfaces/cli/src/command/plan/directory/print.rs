@@ -12,9 +12,8 @@ use crate::output::{self, Out};
 /// passed to the terminal.
 const STYLES: [&str; 7] = ["0", "1", "2", "31", "32", "33", "36"];
 
-const UNUSED_STATE: &str = "Objects in that state are shown as still to be created, and no \
-                            deletions are shown. To plan against that state, pass --import-state \
-                            FILE.";
+const UNUSED_STATE: &str = "Objects recorded in that Terraform state are shown as new, and no \
+    deletions are shown. To plan against that state, pass --import-state FILE.";
 
 /// Prints the result of `anneal plan`.
 pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {
