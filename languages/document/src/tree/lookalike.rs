@@ -69,7 +69,8 @@ pub(super) fn find_lookalike(text: &str) -> Option<Lookalike> {
     let last = text.chars().next_back()?;
     let name = lookalike_space_name(last)?;
     let message = format!(
-        "found {name} at the end of the string, where it becomes part of the value; remove it"
+        "found {name} at the end of the string; remove this invisible character, or it becomes \
+         part of the value"
     );
     lookalike(text.chars().count() - 1, message, false)
 }

@@ -258,9 +258,9 @@ impl<'a> YamlReader<'a> {
         let message = match explained {
             Some((_, explanation)) => (*explanation).to_owned(),
             None if info == TOO_MANY_BRACKETS && self.max_depth > MAX_BRACKET_DEPTH => format!(
-                "YAML supports at most {MAX_BRACKET_DEPTH} levels of brackets; JSON allows \
-                 more in parameters and metadata, but properties and outputs are always \
-                 limited to {} levels",
+                "YAML supports at most {MAX_BRACKET_DEPTH} levels of brackets; to nest \
+                 parameters or metadata deeper, write the file in JSON (properties and outputs \
+                 are always limited to {} levels)",
                 anneal_definition::body::MAX_DEPTH
             ),
             None if info == TOO_MANY_BRACKETS => {

@@ -368,11 +368,11 @@ impl<'a> Compiler<'a> {
 fn rejection(obstacle: Obstacle) -> Diagnostic {
     match obstacle {
         Obstacle::Deferred(reason) => Diagnostic::error(reason),
-        Obstacle::Transient(feature) => Diagnostic::error(format!("{feature} is not supported"))
-            .with_detail(
-                "Anneal would have to store the value. Pass the value directly to a write-only \
-             argument, a provider or a provisioner.",
-            ),
+        Obstacle::Transient(message) => Diagnostic::error(message).with_detail(
+            "Ephemeral and write-only values are never stored, so they cannot be used in \
+                 this expression. Pass the value directly to a write-only argument, a provider \
+                 or a provisioner.",
+        ),
         Obstacle::Invalid(error) => *error,
     }
 }

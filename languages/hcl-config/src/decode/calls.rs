@@ -63,7 +63,7 @@ impl Decoder {
             let local = &in_child.local;
             if in_child.key.is_some() {
                 let summary = "the left side of a `providers` entry cannot have an instance key";
-                let detail = "Select the provider instance on the right side instead, as in `aws = \
+                let detail = "Put the instance key after the `=` instead, as in `aws = \
                      aws.by_region[each.key]`.";
                 self.error(&in_child.span, summary, detail);
             } else if !seen.insert(local.clone()) {

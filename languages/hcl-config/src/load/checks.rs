@@ -172,8 +172,8 @@ impl Checker<'_> {
         {
             self.report(
                 Diagnostic::warning(
-                    "this block and its provider use the same `for_each` \
-                     expression",
+                    "this block and its provider use the same `for_each` expression, so removing \
+                     a key later will fail",
                 ),
                 own.span(),
                 "Removing a key would remove both the resources and the provider instance that is \
@@ -205,7 +205,8 @@ impl Checker<'_> {
             self.error(span, summary, detail);
         } else if expected != actual {
             let (expected, actual) = (expected.short(), actual.short());
-            let summary = format!("the module expects {expected} as `{local}`, not {actual}");
+            let summary =
+                format!("the module expects provider `{local}` to be {expected}, not {actual}");
             let detail = "Check the `source` in the `required_providers` of both modules.";
             self.error(span, summary, detail);
         } else if !is_declared {

@@ -71,7 +71,7 @@ fn whole_expression(mut parser: Parser<'_>) -> Parsed<Expr> {
     parser.multiline = true;
     let expr = parser.expression()?;
     if !parser.peek().is_empty() {
-        return Err(parser.expected("the end of the expression"));
+        return Err(parser.expected("expected the end of the expression"));
     }
     Ok(expr)
 }

@@ -375,8 +375,8 @@ fn read_config<'t>(node: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) -> Result
         Value::Null => Ok(Value::Map(Entries::new())),
         Value::Map(_) if matches!(value, Value::Map(_)) || !value.is_pending() => Ok(value),
         _ if value.is_pending() => {
-            let message = "the provider's `config` cannot be computed from a resource as a whole; \
-                 write it as a map, and use get_attr for each value";
+            let message = "the provider's `config` cannot be a single function call that refers \
+                 to a resource; write it as a map, and use get_attr for each value";
             Err(folder.error(node, message))
         }
         other => {

@@ -122,7 +122,8 @@ pub(super) fn check_members(arguments: &Value) -> Result<(), String> {
 pub(super) fn member_list_to_map(arguments: &Value) -> Result<Value, String> {
     check_members(arguments)?;
     let usage_error = || {
-        "expected the arguments [key name, value name, list of .member.NUMBER.NAME=VALUE]"
+        "expected the arguments [key name, value name, list], with list items such as \
+         \".member.0.Name=web\""
             .to_owned()
     };
     let Value::List(args) = arguments else {

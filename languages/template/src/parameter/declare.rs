@@ -223,7 +223,8 @@ fn constraint(
     let name = entry.name();
     for (_, other) in ignored {
         let message = format!(
-            "{} is ignored, because the item also has {name}; put each constraint in its own item",
+            "{} is ignored, because the same list item also has {name}; put each constraint in \
+             its own item",
             other.name()
         );
         reporter.warning(other.key, path.as_str(), message);

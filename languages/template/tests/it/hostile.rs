@@ -257,7 +257,7 @@ fn file_included_by_many_resources_hits_size_limits() {
     assert!(
         problems
             .to_string()
-            .contains("total size of all definitions")
+            .contains("total size of all resource definitions")
     );
     let limits = Limits {
         scalar_bytes: 1 << 19,

@@ -104,7 +104,7 @@ fn expensive_expressions_hit_resource_limits() {
         (long.as_str(), "levels deep"),
         ("range(100000).select(range(100000).len())", "steps"),
         ("range(1000).aggregate([$1], 1)", "levels deep"),
-        ("range(60).aggregate([$1, $1], 1)", "parts"),
+        ("range(60).aggregate([$1, $1], 1)", "nested elements"),
         ("range(60).aggregate($1 + $1, 'ab')", "bytes"),
         ("range(200).aggregate($1 * 10, 1)", "too large"),
         ("'a' * 100000000", "bytes"),

@@ -470,7 +470,7 @@ impl<'t> Folder<'_, 't, '_> {
             };
             if schema.at(inside).is_some_and(|schema| schema.as_written) {
                 let subject = match hidden {
-                    true => "YAML changes an unquoted value".to_owned(),
+                    true => "YAML reads unquoted text as a non-string value".to_owned(),
                     false => misread.describe(),
                 };
                 let message = format!(

@@ -40,7 +40,8 @@ impl<'t> Folder<'_, 't, '_> {
     ) -> Value {
         let name = entry.name();
         let message = format!(
-            "{name} is not a function before version {version}, so the map is used as data"
+            "{name} is not a function before version {version}, so the map is kept as a literal \
+             value"
         );
         self.reporter.warning(entry.key, self.place.text(), message);
         Value::Map(Entries::from_iter([(name.to_owned(), value)]))

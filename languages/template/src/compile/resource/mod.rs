@@ -444,7 +444,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         if body > limits.definition_bytes {
             let max_bytes = limits.definition_bytes;
             report(format!(
-                "the definition is {body} bytes, but the limit is {max_bytes}"
+                "the resource definition is {body} bytes, but the limit is {max_bytes}"
             ));
             return None;
         }
@@ -460,7 +460,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         if self.compiled_bytes > limit {
             if before <= limit {
                 report(format!(
-                    "the total size of all definitions exceeds {limit} bytes at this resource"
+                    "the total size of all resource definitions exceeds {limit} bytes; split the \
+                     stack"
                 ));
             }
             return None;

@@ -124,8 +124,9 @@ impl Removals {
         };
         if references.listed.contains(entry) && !self.removed.contains(member) {
             self.warnings.push(format!(
-                "{label} matches member {member}, but is ignored because it matched no member \
-                 when it was first listed; list \"{member}\" to remove the member"
+                "{label} is ignored because it matched no member when it was added to \
+                 `removal_policies`. It now matches member {member}; to remove that member, add \
+                 \"{member}\" to `resource_list`"
             ));
         } else {
             self.remove_by_reference(entry, member);
