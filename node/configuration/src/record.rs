@@ -204,8 +204,8 @@ impl Record {
     pub(crate) fn difference(&self, reviewed: &Self) -> Option<String> {
         if self.is_directory_lost != reviewed.is_directory_lost {
             return Some(
-                "the stack's working directory was lost or recovered after the plan was \
-                created"
+                "since the plan was created, the stack's working directory was lost, or was \
+                 missing and has reappeared"
                     .to_owned(),
             );
         }
@@ -222,7 +222,9 @@ impl Record {
         let name = names.find(|name| !reviewed.allows(name, self.changes.get(*name)))?;
         let address = InstanceAddress::from_resource_name(name);
         let address = address.map_or_else(|| name.clone(), |it| it.to_string());
-        Some(format!("the planned change of {address} is now different"))
+        Some(format!(
+            "{address} now needs a different change than the plan shows"
+        ))
     }
 
     fn allows(&self, name: &String, now: Option<&Change>) -> bool {

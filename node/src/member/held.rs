@@ -37,7 +37,7 @@ fn cause(reason: &HoldReason) -> String {
         HoldReason::Replacement {
             trigger: Some(trigger),
             ..
-        } => format!("drift or an automatic change of {trigger}"),
+        } => format!("{trigger} drifted or was changed automatically"),
         HoldReason::Replacement { .. } | HoldReason::Deletion => "no plan included this \
             action"
             .to_owned(),

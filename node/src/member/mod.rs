@@ -282,13 +282,13 @@ impl Member {
         let exchange_task = tokio::spawn(roster_exchange::run(context.clone()));
         context
             .replica
-            .supervise_finite("the roster exchange task", exchange_task);
+            .supervise_finite("the task that exchanges member addresses", exchange_task);
         let clones = tokio::spawn(clones::detect(context.clone()));
         context
             .replica
-            .supervise_finite("the cloned machine detection task", clones);
+            .supervise_finite("the task that detects cloned machines", clones);
         let presence = tokio::spawn(registration::run(context.clone(), identity));
-        let task_name = "the membership registration task";
+        let task_name = "the task that registers this member with the cluster";
         context.replica.supervise_finite(task_name, presence);
         let alarm_task = tokio::spawn(watch::run(context.clone(), tls.clone()));
         let task_name = "the alarm monitoring task";

@@ -212,8 +212,8 @@ fn register_state(context: &Context, registry: &mut Registry) {
     register_seconds(
         registry,
         "queue_age_seconds",
-        "Longest time that an action has been at the head of a stack's ready queue, since \
-         this member first observed it",
+        "Longest time that any stack's next action has been waiting to start, as measured by this \
+         member",
         queue::age(replica).as_secs_f64(),
     );
     let alarms = context.replica.alarms().all().into_iter();

@@ -21,7 +21,7 @@ messages! {
         /// The stack was paused or cancelled.
         ActionsStopped = "actions_stopped" => ("no new actions will start");
         /// The stack was resumed.
-        Resumed = "resumed" => ("actions can start again");
+        Resumed = "resumed" => ("no longer paused: work on resources continues");
         /// Deletion of the stack has started.
         Deleting = "deleting" => ("deleting all resources");
         /// The stack is being removed without deleting its objects.
@@ -67,14 +67,14 @@ messages! {
         /// The object is deleted before its replacement exists, although it has dependents.
         DeletedBeforeReplacement { dependent: Text, more: Option<u64> } = "deleted_before_replacement"
         => (
-            "deleted before its replacement, although still referenced by {dependent}{}",
+            "deleted before its replacement is created, although still referenced by {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A removed resource is deleted early so that a dependency can be replaced.
         DeletedToUnblockDependency { dependent: Text, more: Option<u64> } = "deleted_to_unblock_dependency"
         => (
-            "deleted so that a dependency can be replaced, although still referenced by \
-             {dependent}{}",
+            "deleted early so that a dependency can be replaced; this resource is still referenced \
+             by {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A removed resource is deleted early because `resource` needs its name.
@@ -101,10 +101,13 @@ messages! {
         ObjectLostWithHost { host: Text } = "object_lost_with_host" => ("host {host} is gone");
         /// Another instance has the same name; a refresh will determine the owner.
         NameDisputed { instance: u64 } = "name_disputed"
-            => ("instance {instance} has the same name; a refresh will show which one exists");
+            => (
+                "this instance and instance {instance} use the same object name; a refresh will \
+                 show which of them owns the object"
+            );
         /// The object is gone; its name now belongs to another instance.
         NameTakenOver { instance: u64 } = "name_taken_over"
-            => ("instance {instance} was found under the same name");
+            => ("this object no longer exists: its name now belongs to instance {instance}");
         /// A refresh found that the interrupted action produced the expected object.
         RefreshedMatching = "refreshed_matching" => ("refreshed: exists and matches the template");
         /// A refresh found the object, but it differs from the template.
@@ -167,7 +170,10 @@ messages! {
             => ("resolved by an operator: removed from the state, not deleted");
         /// An operator assigned this object's name to another instance.
         ResolvedReassigned { instance: u64 } = "resolved_reassigned"
-            => ("resolved by an operator: the name belongs to instance {instance}");
+            => (
+                "resolved by an operator: the object with this name belongs to instance \
+                 {instance}"
+            );
         /// The resource received a signal.
         SignalReceived { id: Text } = "signal_received" => ("signal {id}");
         /// The action completes when the resource receives a signal.
@@ -213,11 +219,14 @@ messages! {
             => ("the resource must be replaced, but is protected: {reason}");
         /// The change requires replacing a dependent that must not be replaced.
         DependentProtected { dependent: Text, reason: Text } = "dependent_protected"
-            => ("the resource must be replaced, but its dependent {dependent} cannot be: {reason}");
+            => (
+                "the resource must be replaced, but its dependent {dependent} cannot be replaced: \
+                 {reason}"
+            );
         /// The previous definition cannot be restored.
         RestoreImpossible = "restore_impossible" => (
-            "cannot restore the previous definition: it references a resource that is no longer \
-             a dependency"
+            "cannot recreate the old object: its properties refer to a dependency that this \
+             resource no longer has"
         );
         /// The provider is still waiting for a signal after its own deadline.
         SignalOverdue = "signal_overdue" => ("still waiting for a signal after the deadline");
@@ -272,7 +281,10 @@ messages! {
             => ("waiting for a dependency (instance {instance}) to be refreshed");
         /// An interrupted call may still take effect.
         WaitingForLateEffect { remaining_ms: u64 } = "waiting_for_late_effect"
-            => ("an interrupted call may still take effect for {}", duration(*remaining_ms));
+            => (
+                "waiting {}, because an interrupted call may still take effect",
+                duration(*remaining_ms)
+            );
         /// An attempt failed and will be retried.
         BackingOff { attempts: u64, remaining_ms: u64 } = "backing_off"
             => ("retrying in {}, after attempt {attempts}", duration(*remaining_ms));
@@ -300,8 +312,8 @@ messages! {
         );
         /// The outcome of an interrupted call is known only to a host with no live engine.
         CallHostUnavailable { action: Text, host: Text } = "call_host_unavailable" => (
-            "the {action} started on host {host}, which alone knows the outcome and has no live \
-             engine: start a member on that host, or, if the host is permanently lost, run \
+            "the outcome of the {action} is unknown, because it ran on host {host}, which has no \
+             live engine. Start a member on that host. If the host is permanently lost, run \
              `anneal engine forget {host}`"
         );
         /// No live engine on the resource's host supports its type.
@@ -349,7 +361,10 @@ messages! {
             => ("deletion needs approval: no plan or submitted change asked for it");
         /// A stateful object must be replaced along with `dependency`, which needs approval.
         CascadeHeld { dependency: Text } = "cascade_held"
-            => ("replacement needs approval: must be deleted before {dependency} is replaced");
+            => (
+                "replacement needs approval: this resource must be deleted before {dependency} is \
+                 replaced"
+            );
         /// Many objects of one provider vanished at once, so recreating them needs approval.
         RecreationHeld = "recreation_held" => (
             "recreation needs approval: many objects of this provider vanished at once; check the \

@@ -70,7 +70,7 @@ pub enum AssignRejection {
     #[error("the resource's desired definition has changed")]
     Superseded,
     /// The engine has expired or registered again.
-    #[error("the engine is not live under this incarnation")]
+    #[error("the engine's registration has expired or was replaced")]
     EngineNotLive,
     /// The engine accepts no new work.
     #[error("the engine is draining")]
@@ -88,7 +88,7 @@ pub enum AssignRejection {
     #[error("{0}")]
     Blocked(WaitReason),
     /// The item cannot be part of its chunk.
-    #[error("the action cannot be part of a chunk: {0}")]
+    #[error("the action cannot run in a batch: {0}")]
     NotInChunk(ChunkRejection),
 }
 
@@ -98,20 +98,20 @@ pub enum ChunkRejection {
     /// The action cannot be part of a batch. A batched action is assigned before its dependencies
     /// are ready. That is allowed for a resource's first create and for a simple in-place update
     /// (see `rules::chain`), but not for this action.
-    #[error("a chunk can only contain first creates, plain updates and deletes")]
+    #[error("a batch can only create new resources, update in place, or delete")]
     NotACreate,
     /// The resource type cannot be probed. If the engine dies, every action in its chunk has an
     /// unknown outcome, so only types that can be probed may be batched.
-    #[error("the provider cannot probe for objects")]
+    #[error("the provider cannot check whether an interrupted action took effect")]
     CannotProbe,
     /// A dependency outside the chunk is not settled.
-    #[error("a dependency is neither settled nor earlier in the chunk")]
+    #[error("a dependency is not ready and is not scheduled earlier in the batch")]
     Dependency,
     /// An instance outside the chunk still depends on the instance.
-    #[error("a dependent is outside the chunk")]
+    #[error("a resource outside the batch still depends on this resource")]
     StillRequired,
     /// The chunk is already assigned to a different engine.
-    #[error("a chunk must be assigned to a single engine")]
+    #[error("all actions in a batch must run on the same engine")]
     AnotherEngine,
 }
 
@@ -194,7 +194,8 @@ pub enum Rejection {
     },
     /// The commit contains resources of its own, or is not a create, update or rollback.
     #[error(
-        "a staged change must be committed by a create, update or rollback that lists no resources"
+        "internal error: the last request of a multi-part change must be a create, update or \
+         rollback, and must not add more resources"
     )]
     NotACommit,
     /// The engine has expired or registered again.

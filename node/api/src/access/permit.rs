@@ -51,7 +51,9 @@ impl Permit {
     /// Returns `Unauthenticated` if the request did not pass through that layer.
     pub(crate) fn from_request<M>(request: &Request<M>) -> Result<Self, Status> {
         let permit = request.extensions().get::<Self>().cloned();
-        permit.ok_or_else(|| unauthenticated("the request did not pass through authentication"))
+        permit.ok_or_else(|| {
+            unauthenticated("internal error: the request did not pass through authentication")
+        })
     }
 
     /// Whether the caller is authorized for this call in `namespace`.

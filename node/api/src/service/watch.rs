@@ -436,8 +436,7 @@ impl WatchTask {
         let gone = |text: String| Err(status(Code::OutOfRange, "history_gone", &text));
         if after > 0 && after + 1 < before && before > self.pruned.starts_at {
             return gone(format!(
-                "the retained history starts at index {before}, which is after the requested \
-                 index {after}"
+                "cannot watch from index {after}: the retained history starts at index {before}"
             ));
         }
         // The log entry at index `removed` erased a stack's events, possibly including the entry's

@@ -76,7 +76,10 @@ impl<'a> SourceStacks<'a> {
         let backend = Backend::of_data_source(&request.config);
         let reference = self.reference(&backend).map_err(|reason| {
             let kind = backend.kind;
-            format!("The settings of the backend {kind:?} identify no stack, because {reason}. Complete them, or {NAME_THE_STACK}.")
+            format!(
+                "Cannot determine which stack the {kind:?} backend refers to, because {reason}. \
+                 Complete the backend's `config`, or {NAME_THE_STACK}."
+            )
         })?;
         let mut read = self.read.borrow_mut();
         let source = match read.entry(reference) {
@@ -145,11 +148,14 @@ impl<'a> SourceStacks<'a> {
     fn not_found(&self, backend: &Backend<'_>, reference: &str) -> String {
         let (subject, advice) = match backend.kind {
             ANNEAL => (
-                format!("No stack that you may view is named {reference}"),
+                format!("No stack is named {reference}, or you lack permission to view the stack"),
                 "Run `anneal stack list` to list the stacks".to_owned(),
             ),
             _ => (
-                format!("No stack that you may view uses the state backend {reference}"),
+                format!(
+                    "No stack uses the state backend {reference}, or you lack permission to view \
+                     the stack"
+                ),
                 format!(
                     "Anneal does not read Terraform's backends, so apply the other configuration \
                      with Anneal first. If its `backend` block is partial or uses variables, \
@@ -199,9 +205,10 @@ impl<'a> SourceStacks<'a> {
         {
             let directory = directory.display();
             let summary = format!("the state file in {directory} may be out of date");
-            let detail = "Anneal manages that directory, and does not update the file. Refresh the \
-                          file with `anneal stack export STACK --tfstate FILE --show-secrets`, or \
-                          apply both directories to the same cluster.";
+            let detail = "The other configuration is managed by Anneal, which does not update \
+                          Terraform state files. Refresh the file with `anneal stack export STACK \
+                          --tfstate FILE --show-secrets`, or apply both configurations to the same \
+                          cluster.";
             self.warn(Diagnostic::warning(summary).with_detail(detail), request);
         }
     }
@@ -257,13 +264,13 @@ impl<'a> SourceStacks<'a> {
         let is_remote = |identity: &&str| !identity.starts_with(LOCAL_PREFIX);
         let note = if records != before {
             Some(
-                "this stack now reads different outputs from other stacks. Applying saves their \
-                values.",
+                "the outputs that this stack reads from other stacks have changed. Applying saves \
+                 the new values.",
             )
         } else if old_backend.filter(is_remote) != backend.as_deref().filter(is_remote) {
             Some(
-                "the backend differs from the recorded one. Applying saves it, because \
-                `terraform_remote_state` in other stacks finds this stack by its backend.",
+                "the `backend` block has changed. Applying saves the new settings, which other \
+                 stacks use in `terraform_remote_state` to find this stack.",
             )
         } else {
             None

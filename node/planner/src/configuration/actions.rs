@@ -161,14 +161,17 @@ fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
     });
     let waits = actions.order.iter().map(|step| step.after.len());
     let excess = if actions.count() > MAX_PLANNED_ACTIONS {
-        format!("replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects")
+        format!("the plan replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects")
     } else if ordered.sum::<usize>() > MAX_ORDERED_ACTIONS {
         format!(
-            "has more than {MAX_ORDERED_ACTIONS} actions that must run in a fixed order \
-            because of deletions"
+            "the plan has more than {MAX_ORDERED_ACTIONS} actions that must run before or after a \
+             deletion"
         )
     } else if waits.sum::<usize>() > MAX_STEP_DEPENDENCIES {
-        format!("has more than {MAX_STEP_DEPENDENCIES} dependencies between changed blocks")
+        format!(
+            "the plan has more than {MAX_STEP_DEPENDENCIES} dependencies between the resources \
+             that it changes"
+        )
     } else if actions.skip.len() > MAX_ORDERED_ACTIONS {
         return Err(SubmitError::Argument(format!(
             "more than {MAX_ORDERED_ACTIONS} resources depend on the changed objects but are left \
@@ -177,7 +180,7 @@ fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
     } else {
         return Ok(());
     };
-    let message = format!("the plan {excess}: apply it in parts with -target");
+    let message = format!("{excess}: apply the configuration in parts with -target");
     Err(SubmitError::Argument(message))
 }
 

@@ -251,8 +251,10 @@ impl LeftoverSearch {
                 resource.action = "take_back".to_owned();
                 resource.because = format!("adopts an object left by a lost cluster: {id}");
             } else if let Some(reason) = found.inconclusive.get(&resource.name) {
-                resource.because =
-                    format!("could not check for an object left by a lost cluster: {reason}");
+                resource.because = format!(
+                    "could not check whether the previous cluster already created this object: \
+                     {reason}"
+                );
             } else if let Some(reason) = found.may_duplicate.get(&resource.name) {
                 resource.because = format!(
                     "may create a duplicate if the lost cluster already \
@@ -353,7 +355,8 @@ impl SearchTarget {
     async fn search(&self, replica: &Replica, stack: &str) -> Result<Option<String>, String> {
         if let Some(host) = &self.remote_host {
             return Err(format!(
-                "the search must run on host {host}, and starts when the cluster is resumed"
+                "only host {host} can search for the existing object, and will do so when the \
+                 cluster is resumed"
             ));
         }
         let cluster_id = &replica.addressee().cluster_id;

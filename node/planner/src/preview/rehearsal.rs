@@ -230,7 +230,7 @@ async fn read_external(
     let request = refer::read_request(&after.type_name, id, &after.properties, Prior::default());
     match provider.read_external(ctx, request).await? {
         Observed::Present(found) => {
-            ctx.remark("the external object is only read");
+            ctx.remark("Anneal reads the external object but never modifies it");
             Ok((found.made, Vec::new()))
         }
         Observed::Absent { .. } => Err(Failure::refused(format!(

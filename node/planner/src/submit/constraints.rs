@@ -331,7 +331,7 @@ impl ConstraintChecks {
             constraints.insert(constraint);
         }
         if self.is_truncated {
-            let reason = format!("more than {MAX_CHECKS} distinct values");
+            let reason = format!("there are more than {MAX_CHECKS} distinct values to check");
             results.inconclusive.insert(reason, Default::default());
         }
         results

@@ -153,7 +153,7 @@ impl<'a> DefinitionBuilder<'a> {
             self.registry.provider(type_name),
         ) else {
             return Err(SubmitError::Internal(format!(
-                "type {type_name} was compiled but has no provider"
+                "internal error: type {type_name} was compiled but has no provider"
             )));
         };
         let runs_on_members = is_hosted(type_name) || schema.source.is_none();

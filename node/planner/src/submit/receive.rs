@@ -165,12 +165,12 @@ fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<
     }
     let shown: String = name.chars().take(NAME_LIMIT).collect();
     let first = if is_valid_first('0') {
-        "a letter or digit"
+        "the name must start with a letter or digit"
     } else {
-        "a letter"
+        "the name must start with a letter"
     };
     Err(SubmitError::Argument(format!(
-        "invalid {subject} `{shown}`: it must start with {first}, contain only letters, \
+        "invalid {subject} `{shown}`: {first}, contain only letters, \
          digits, `_`, `.` or `-`, and have at most {NAME_LIMIT} characters"
     )))
 }
@@ -334,8 +334,8 @@ impl SubmissionReceiver {
                 Ok(())
             }
             _ => Err(SubmitError::Argument(
-                "unexpected chunk: a submission must consist of one header, the documents, \
-                 and an end marker"
+                "unexpected message in the upload: a submission must consist of one header, the \
+                 documents, and an end marker"
                     .to_owned(),
             )),
         }
@@ -351,7 +351,8 @@ impl SubmissionReceiver {
         });
         let Some(text) = text else {
             return Err(SubmitError::Argument(format!(
-                "the chunk of `{}` at offset {} does not continue the previous chunk",
+                "the upload of `{}` is out of order: the data at offset {} does not continue the \
+                 previous data",
                 part.name, part.offset
             )));
         };

@@ -158,7 +158,7 @@ fn explicit_moves(
                 continue;
             }
             Some(new_type) => {
-                format!("the type would change from {old_type} to {new_type} in {new}")
+                format!("the object has type {old_type}, but {new} has type {new_type}")
             }
             None => {
                 let existing = stored.desired(current.id, new).and_then(|it| it.definition);
@@ -307,8 +307,8 @@ mod tests {
         };
         assert_eq!(
             message(other_type),
-            "moved.a: cannot move the object to c: the type would change from \
-             OS::Heat::RandomString to OS::Heat::None in c"
+            "moved.a: cannot move the object to c: the object has type OS::Heat::RandomString, but \
+             c has type OS::Heat::None"
         );
         assert_eq!(
             message(target_exists),

@@ -75,8 +75,9 @@ impl Submitter {
         received: &Arc<ReceivedSubmission>,
     ) -> Result<ConfigurationChange, SubmitError> {
         if received.header.plan_id.is_none() || received.document.data.is_empty() {
-            let message = "applying a Terraform configuration requires the plan id and the plan \
-                           record of a preview";
+            let message = "cannot apply a Terraform configuration without a plan: request a \
+                           preview first, then submit the plan id and the plan record from its \
+                           response";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let prepared = self.prepare_configuration(received, true).await?;

@@ -592,7 +592,7 @@ fn to_submit_outcome(committed: Committed) -> Result<SubmitOutcome, SubmitError>
         }),
         Outcome::Rejected(rejection) => Err(rejection.into()),
         other => Err(SubmitError::Internal(format!(
-            "unexpected outcome for a stack change: {other:?}"
+            "internal error: unexpected outcome for a stack change: {other:?}"
         ))),
     }
 }

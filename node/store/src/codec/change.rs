@@ -68,7 +68,10 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
 
 pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStack, DecodeError> {
     use change_stack::Change as From;
-    let to = match required(change.change, "the `change` field of a stack change")? {
+    let to = match required(
+        change.change,
+        "the `change` field of a stack change is missing",
+    )? {
         From::Create(difference) => Change::Create {
             difference: read_difference(Some(difference))?,
         },
@@ -151,8 +154,7 @@ pub(super) fn commit_staged(commit: &CommitStaged) -> proto::CommitStaged {
 pub(super) fn read_commit_staged(commit: proto::CommitStaged) -> Result<CommitStaged, DecodeError> {
     let change = read_change_stack(required(
         commit.change,
-        "the `change` field of a commit \
-        command",
+        "the `change` field of a commit command is missing",
     )?)?;
     Ok(CommitStaged {
         stage: parts::read_request(&commit.stage)?,
@@ -180,7 +182,10 @@ fn from_difference(difference: &Difference) -> proto::Difference {
 }
 
 fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, DecodeError> {
-    let difference = required(difference, "the `difference` field of a stack change")?;
+    let difference = required(
+        difference,
+        "the `difference` field of a stack change is missing",
+    )?;
     Ok(Difference {
         set: difference
             .set
@@ -218,7 +223,7 @@ fn read_set_resource(resource: proto::SetResource) -> Result<SetResource, Decode
         definition: resource.definition.map(read_definition).transpose()?,
         fragment: read_blob(required(
             resource.fragment,
-            "the `fragment` field of a resource",
+            "the `fragment` field of a resource is missing",
         )?)?,
         parameters_used: parts::read_texts(resource.parameters_used),
     })

@@ -79,8 +79,7 @@ pub(super) fn read_last_action(last: proto::LastAction) -> Result<LastAction, De
     let action = read_action(last.action)?;
     Ok(LastAction {
         action: action.ok_or(DecodeError::Missing(
-            "the `action` field of a stack's last \
-            operation",
+            "the `action` field of a stack's last operation is missing",
         ))?,
         since: last.since,
         result: read_action_result(last.end)?,

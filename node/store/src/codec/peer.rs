@@ -30,7 +30,7 @@ pub fn read_append_request(
     Ok(AppendEntriesRequest {
         vote: read_vote(required(
             request.vote,
-            "the `vote` field of a Raft append request",
+            "the `vote` field of a Raft append request is missing",
         )?),
         prev_log_id: request.previous.map(read_log_id),
         entries: request
@@ -64,7 +64,7 @@ pub fn read_append_response(
     Ok(
         match required(
             response.result,
-            "the `result` field of a Raft append response",
+            "the `result` field of a Raft append response is missing",
         )? {
             Result::Matched(matched) => Ok(matched.last.map(read_log_id)),
             Result::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
@@ -89,7 +89,7 @@ pub fn read_vote_request(
     Ok(VoteRequest {
         vote: read_vote(required(
             request.vote,
-            "the `vote` field of a Raft vote request",
+            "the `vote` field of a Raft vote request is missing",
         )?),
         last_log_id: request.last.map(read_log_id),
         leadership_transfer: request.leadership_transfer,
@@ -112,7 +112,7 @@ pub fn read_vote_response(
     Ok(VoteResponse {
         vote: read_vote(required(
             response.vote,
-            "the `vote` field of a Raft vote response",
+            "the `vote` field of a Raft vote response is missing",
         )?),
         vote_granted: response.granted,
         last_log_id: response.last.map(read_log_id),
@@ -134,7 +134,7 @@ pub fn transfer_request(
 pub fn read_transfer_request(
     request: proto::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, DecodeError> {
-    let from = read_vote(required(request.from, "the leader's vote")?);
+    let from = read_vote(required(request.from, "the leader's vote is missing")?);
     Ok(TransferLeaderRequest::new(
         from,
         request.to,
@@ -172,8 +172,8 @@ pub fn read_transfer_response(
     Ok(match response.refusal {
         None => Ok(()),
         Some(Refusal::VoteChanged(refusal)) => Err(TransferLeaderError::VoteChanged {
-            expected: read_vote(required(refusal.expected, "the expected vote")?),
-            actual: read_vote(required(refusal.found, "the actual vote")?),
+            expected: read_vote(required(refusal.expected, "the expected vote is missing")?),
+            actual: read_vote(required(refusal.found, "the actual vote is missing")?),
         }),
         Some(Refusal::LogNotFlushed(refusal)) => Err(TransferLeaderError::LogNotFlushed {
             expected: refusal.expected.map(read_log_id),

@@ -45,7 +45,8 @@ pub(super) fn encode_outcome(outcome: &Outcome) -> proto::AnswerRow {
 }
 
 pub(super) fn read_outcome(row: proto::AnswerRow) -> Result<Outcome, DecodeError> {
-    Ok(match required(row.answer, "the outcome of a request")? {
+    let answer = required(row.answer, "the outcome of a request is missing")?;
+    Ok(match answer {
         Answer::Taken(proto::Nothing {}) => Outcome::Accepted,
         Answer::Stack(proto::StackAnswer {
             stack,
@@ -64,9 +65,10 @@ pub(super) fn read_outcome(row: proto::AnswerRow) -> Result<Outcome, DecodeError
         Answer::Member(member) => Outcome::Member(member),
         Answer::AdvancedMore(more) => Outcome::Advanced { more },
         Answer::Fired(count) => Outcome::Fired { count },
-        Answer::Rejected(rejection) => {
-            Outcome::Rejected(read_rejection(required(rejection.why, "a rejection")?)?)
-        }
+        Answer::Rejected(rejection) => Outcome::Rejected(read_rejection(required(
+            rejection.why,
+            "a rejection is missing",
+        )?)?),
     })
 }
 

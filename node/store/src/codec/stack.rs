@@ -87,7 +87,10 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
         owns_name: row.named,
         revision: Revision(row.revision),
         settled_revision: Revision(row.settled_revision),
-        options: parts::read_options(required(row.options, "the options of a stack")?)?,
+        options: parts::read_options(required(
+            row.options,
+            "the `options` field of a stack is missing",
+        )?)?,
         head: parts::read_optional_digest(row.head)?,
         parameters: parts::read_optional_digest(row.parameters)?,
         paused: row.paused,
@@ -175,7 +178,10 @@ fn pending(pending: &PendingStep) -> proto::Pending {
 fn read_pending(pending: proto::Pending) -> Result<PendingStep, DecodeError> {
     use proto::pending::Step;
     Ok(
-        match required(pending.step, "the `step` field of a pending stack change")? {
+        match required(
+            pending.step,
+            "the `step` field of a pending stack change is missing",
+        )? {
             Step::Switch(switch) => PendingStep::ApplyStage {
                 stage: parts::read_request(&switch.stage)?,
                 revision: Revision(switch.revision),

@@ -336,7 +336,7 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
             reply = client.install_snapshot(request) => {
                 let reply = reply.map_err(|status| unreachable(&status))?.into_inner();
                 let vote = codec::required(reply.vote, "the `vote` field of a Raft snapshot \
-                    response");
+                     response is missing");
                 let vote = vote.map_err(|error| malformed(&error))?;
                 Ok(SnapshotResponse::new(codec::raft::read_vote(vote)))
             }

@@ -222,7 +222,7 @@ impl Replica {
         if outcome != Outcome::Accepted {
             anneal_telemetry::warn!(
                 said = ?outcome,
-                "the initial settings were rejected; using the defaults of the first release"
+                "failed to store the new cluster's settings; using the built-in defaults"
             );
         }
         let raised = self.propose_level(NEWEST).await;

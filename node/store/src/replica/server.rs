@@ -153,7 +153,7 @@ impl Peer for PeerService {
         let received = receive_checkpoint::receive(checkpoints, parts).await?;
         let vote = codec::required(
             received.head.vote,
-            "the `vote` field of a checkpoint header",
+            "the `vote` field of a checkpoint header is missing",
         );
         let vote = codec::raft::read_vote(vote.map_err(malformed)?);
         let snapshot: SnapshotOf<TypeConfig, CheckpointData> = SnapshotOf::<TypeConfig, _> {

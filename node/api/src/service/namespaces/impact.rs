@@ -91,7 +91,7 @@ impl Impact {
                 (violation.rule, message)
             } else if let Some(host) = host_outside_pool(state, compliance.policy, id) {
                 let message = format!(
-                    "stack {name} has resources on host {host}, whose actions wait until that \
+                    "stack {name} has resources on host {host}; actions on them wait until that \
                      host joins the pool"
                 );
                 (Rule::Pool, message)
@@ -101,7 +101,8 @@ impl Impact {
             let rolls_back = stack.row.options.on_failure == OnFailure::Rollback;
             if rolls_back && stack.status != view::Status::Converged && !stack.row.paused {
                 message +=
-                    "; the stack is also paused, to prevent a rollback of its unfinished change";
+                    "; the stack is also paused, so that its unfinished change does not fail and \
+                     roll back";
                 self.to_pause.push(name.clone());
             }
             self.warnings.push(warning(rule, name, message));

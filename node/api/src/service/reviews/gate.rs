@@ -74,12 +74,14 @@ impl Unplanned<'_> {
                 "find the snapshot's revision with `anneal stack snapshot list`, and {}",
                 rollback("--to REVISION ")
             ),
-            Self::Abandon => "to release objects, give them `deletion_policy: retain` or a \
-                              `removed` block, and run `anneal plan --request-review`"
+            Self::Abandon => "to stop managing objects without deleting them, give them \
+                              `deletion_policy: retain` or a `removed` block, and run `anneal plan \
+                              --request-review`"
                 .to_owned(),
             Self::Suspend => format!(
-                "suspending a stack produces no plan to approve, so an administrator must first \
-                 run `anneal namespace set {namespace} --require-approval destructive`"
+                "a suspension has no plan and cannot be approved. To allow it, an administrator \
+                 must limit approvals to destructive changes with `anneal namespace set \
+                 {namespace} --require-approval destructive`"
             ),
         }
     }

@@ -203,13 +203,17 @@ impl Api {
 fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
     let (review, name) = (&entry.review, &approver.name);
     let reason = if approver.key.is_empty() || entry.stored.planner.is_empty() {
-        return Some("a review needs two authenticated identities: set ANNEAL_TOKEN both to request and to approve the review".to_owned());
+        return Some(
+            "a review needs two authenticated identities: the requester and the approver \
+             must each set ANNEAL_TOKEN to their own token"
+                .to_owned(),
+        );
     } else if approver.key == entry.stored.planner && *name == review.planned_by {
         format!("{name} cannot approve its own plan")
     } else if approver.key == entry.stored.planner {
         format!(
-            "{name} and {} count as one identity, because they share a name or come from the same \
-             namespace administrator",
+            "{name} and {} count as one identity, because their credentials have the same name or \
+             were issued by the same namespace administrator",
             review.planned_by
         )
     } else if approver.token_created_ms > review.created_ms {
