@@ -308,7 +308,7 @@ fn state_is_used_if_the_configuration_yields_another_value_or_none() {
     assert_contains(
         &notes,
         &[
-            "value of rehearsal_thing.base was copied from the state file",
+            "value of rehearsal_thing.base differs between the .tf files and the state file",
             "place of rehearsal_thing.base was copied from the state file",
         ],
     );
