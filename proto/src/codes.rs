@@ -89,8 +89,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("page_token", "The page token is invalid."),
     ("physical_id_held", "Another resource instance already manages the object with that id."),
     ("plan_stale", "The stack has changed since the plan was made."),
-    ("plan_unknown", "The approved plan cannot be verified, because a provider failed to plan the \
-        change again."),
+    ("plan_unknown", "A provider failed while Anneal was checking that the approved plan is \
+        still valid."),
     ("policy_violation", "The namespace's policy forbids the request."),
     ("rejected", "The cluster rejected the request; the error message gives the reason."),
     ("request_too_old", "The request id is too old for the cluster to check whether the request \
@@ -111,8 +111,8 @@ pub const ALL_ERROR_REASONS: &[(&str, &str)] = &[
     ("stack_exists", "A stack with that name already exists."),
     ("stack_not_found", "The stack does not exist."),
     ("stack_protected", "The stack is protected."),
-    ("stage_incomplete", "A large change was written in several parts, and some parts are \
-        missing."),
+    ("stage_incomplete", "The cluster stored only part of a large request and did not apply it. \
+        Submit the request again."),
     ("stopped", "The member has stopped."),
     ("stopping", "The member is shutting down."),
     ("takes_no_signals", "The resource's type does not accept signals."),

@@ -153,7 +153,7 @@ impl Metadata {
     pub(crate) fn endpoint(&self, name: &str) -> Result<Url, Error> {
         self.0[name].as_str().and_then(secure_url).ok_or_else(|| {
             Error::Unavailable(format!(
-                "the identity provider {} publishes no https URL as its {name}",
+                "the discovery document of identity provider {} has no https URL for `{name}`",
                 self.0["issuer"]
             ))
         })

@@ -261,7 +261,9 @@ impl Seals {
         let mut all = HashMap::new();
         for (id, bytes) in keys {
             let bytes = bytes.as_slice().try_into();
-            let bytes = bytes.map_err(|_| KeyError::Damaged("the received key list".to_owned()))?;
+            let bytes = bytes.map_err(|_| {
+                KeyError::Damaged("the received list of encryption keys".to_owned())
+            })?;
             all.insert(*id, Arc::new(DataKey::new(*id, bytes)));
         }
         let Some(current) = all.values().next().cloned() else {

@@ -28,7 +28,10 @@ const HOT_DESCRIPTIONS: &[(&str, &str)] = &[
     // Heat's API conformance tests match on this description.
     ("get_file", "A function for including a file inline."),
     ("get_param", "Returns the value of a parameter."),
-    ("get_resource", "Returns the reference id of a resource."),
+    (
+        "get_resource",
+        "Returns the ID of a resource, usually its physical ID.",
+    ),
     ("if", "Chooses between two values based on a condition."),
     ("list_concat", "Concatenates lists."),
     (
@@ -52,12 +55,12 @@ const HOT_DESCRIPTIONS: &[(&str, &str)] = &[
     ("str_replace", "Replaces placeholders in a string."),
     (
         "str_replace_strict",
-        "Replaces placeholders in a string; every placeholder must occur.",
+        "Replaces placeholders in a string. Fails if a placeholder is not found in the string.",
     ),
     (
         "str_replace_vstrict",
-        "Replaces placeholders in a string; every placeholder must occur and have a \
-         non-empty value.",
+        "Replaces placeholders in a string. Fails if a placeholder is not found in the string or \
+         has an empty value.",
     ),
     ("str_split", "Splits a string into a list."),
     ("yaql", "Evaluates a YAQL expression."),

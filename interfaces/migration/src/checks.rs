@@ -130,7 +130,8 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
                 "Heat cannot adopt a group from which members were removed by name".to_owned()
             }
             _ if kind.ends_with("DeploymentGroup") && !is_nested_stack(resource) => {
-                "Heat cannot adopt a deployment group that an earlier release created".to_owned()
+                "Heat cannot adopt a deployment group created by an earlier Anneal release"
+                    .to_owned()
             }
             _ => return None,
         };
@@ -163,8 +164,8 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
     let mut warnings = Vec::new();
     if !agents.is_empty() {
         warnings.push(format!(
-            "{agents}: the agents on the servers keep polling {previous_owner}, so a new or \
-             changed deployment reaches a server only after the server is replaced"
+            "{agents}: existing servers will not receive new or changed software deployments, \
+             because their agents keep polling {previous_owner}; replace the servers to fix this"
         ));
     }
     if !receivers.is_empty() {

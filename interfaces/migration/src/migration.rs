@@ -143,8 +143,8 @@ impl<'a> Migration<'a> {
         if (state.direction == Direction::ToAnneal) != to_anneal {
             let verb = if to_anneal { "export" } else { "import" };
             return Err(Error::refused(
-                format!("{name} has an unfinished move in the other direction"),
-                format!("finish that move with `anneal heat {verb} {name}`"),
+                format!("an earlier {verb} of stack {name} has not finished"),
+                format!("finish the {verb} with `anneal heat {verb} {name}`"),
             ));
         }
         Ok(Some(backup))

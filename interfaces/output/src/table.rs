@@ -134,7 +134,7 @@ fn last_action(stack: &v1::Stack) -> String {
 fn revision(stack: &v1::Stack) -> String {
     match stack.settled_revision {
         settled if settled == stack.revision => stack.revision.to_string(),
-        0 => format!("{} (no settled revision yet)", stack.revision),
+        0 => format!("{} (no revision has converged yet)", stack.revision),
         settled => format!("{} (last settled: {settled})", stack.revision),
     }
 }
@@ -472,7 +472,7 @@ fn releases(members: &[v1::MemberRelease]) -> String {
         };
         let mut line = format!("member {}: {release}", member.id);
         if member.holds_back {
-            line.push_str("; blocks raising the cluster's feature level");
+            line.push_str("; this member prevents a feature level upgrade");
         }
         if member.differs_at > 0 {
             let at = member.differs_at;

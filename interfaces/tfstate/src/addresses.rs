@@ -70,7 +70,8 @@ pub(crate) fn check<'a>(
             ));
         } else if first_provider != provider {
             conflicts.push(format!(
-                "{first} and {name} are instances of {block} with different providers"
+                "{first} and {name} are instances of {block} with different providers, but must \
+                 use the same provider"
             ));
         }
     }

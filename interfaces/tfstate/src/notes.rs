@@ -29,7 +29,8 @@ pub(crate) fn copied<'a>(
     sources: impl Iterator<Item = &'a (usize, &'a ImportedObject)>,
 ) -> String {
     format!(
-        "{property} of {} keeps its current value, and does not follow later changes of {}",
+        "{property} of {} was imported as a fixed value, so it will not be updated by changes to \
+         {}",
         object.address,
         Vec::from_iter(sources.map(|(_, it)| it.address.as_str())).join(", ")
     )
@@ -56,9 +57,9 @@ fn recorded_values(object: &ImportedObject) -> Vec<String> {
     let ignored = object.included_but_ignored();
     if !ignored.is_empty() {
         notes.push(format!(
-            "{address} ignores changes to {}; the template uses `drift: report` instead of \
-             `ignore_changes`. Drift is not repaired, but the next update of {} resets these \
-             properties to the template's values",
+            "{address}: `ignore_changes` for {} was converted to `drift: report`, which disables \
+             drift repair. Unlike in Terraform, the next update of {} resets these properties to \
+             the template's values",
             ignored.join(", "),
             object.name,
         ));

@@ -92,8 +92,8 @@ pub(crate) fn provider_entry(
                 let is_copy = !matches!(traced.origin, Origin::Constant);
                 generated.notes.extend(is_copy.then(|| {
                     format!(
-                        "{key} of provider {name} refers to another resource; its current \
-                             value was copied and will not follow later changes"
+                        "{key} of provider {name} refers to another resource, but was imported \
+                         as a fixed value; update the value yourself if that resource changes"
                     )
                 }));
                 writer.member((name, key), traced, Shape::Block(schema), is_copy)
@@ -111,10 +111,12 @@ pub(crate) fn provider_entry(
             Err(reason) => {
                 return Err(Error::with_hint(
                     format!(
-                        "cannot evaluate {key} of provider {name}: {reason}; without this block, \
-                         the provider may use a different account"
+                        "cannot evaluate {key} of provider {name}: {reason}; without {key}, the \
+                         provider may use a different account"
                     ),
-                    format!("set it in an environment file (-e), in `providers: {name}: config:`"),
+                    format!(
+                        "set {key} under `providers.{name}.config` in an environment file (-e)"
+                    ),
                 ));
             }
         };

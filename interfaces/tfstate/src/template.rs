@@ -20,8 +20,7 @@ use crate::{ADDRESS_KEY, notes, recorded};
 /// Placeholder key that marks the properties that may be provider defaults. After the template is
 /// serialized, this key is replaced with a YAML comment.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
-const DEFAULTS_COMMENT: &str =
-    "# The properties below may be provider defaults. The plan is the same without them.";
+const DEFAULTS_COMMENT: &str = "# The properties below can be removed without changing the plan.";
 
 /// Generates the template that declares the imported `objects`. Stores the template in `generated`,
 /// and returns `generated`.
@@ -227,11 +226,12 @@ fn outputs(
     }
     let skipped = [
         (
-            "skipped sensitive outputs that Anneal would show unmasked",
+            "these sensitive outputs were not imported, because Anneal would show them unmasked",
             hidden,
         ),
         (
-            "skipped outputs whose values could not be matched to a resource attribute",
+            "these outputs were not imported, because Anneal cannot tell which resource \
+             attributes they refer to",
             untraced,
         ),
     ];

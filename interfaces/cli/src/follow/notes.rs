@@ -49,7 +49,7 @@ async fn note_unfinished_work(session: &Session, stack: &StackName) {
 /// approval.
 pub(crate) fn note_held_actions(stack: &StackName) {
     output::note(&format!(
-        "note: to review and release the held actions, run: anneal stack approve {}",
+        "note: to review the actions that need approval, run: anneal stack approve {}",
         stack.name
     ));
 }

@@ -18,7 +18,8 @@ pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName
     for (name, work) in unfinished_stacks(session, stack).await {
         output::note(&format!(
             "warning: {work}\n  \
-             with local state, that work continues while {stack} is changed\n  \
+             with local state, changing stack {stack} also resumes the actions of stack \
+             {name}\n  \
              to prevent this, first run: anneal stack pause {}",
             text::stack_arguments(&name)
         ));
@@ -39,8 +40,8 @@ pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackNam
     };
     Err(Failure::with_hint(
         format!(
-            "{work}; nothing was changed. With local state, this command would also resume \
-            that stack, possibly with the wrong credentials"
+            "{work}; nothing was changed. With local state, all stacks share one process, so \
+             this command would also resume stack {name}, possibly with the wrong credentials"
         ),
         format!(
             "finish that change first, or run: anneal stack pause {}",
@@ -82,7 +83,7 @@ fn pending_work(name: &StackName, stack: &v1::Stack) -> Option<String> {
         // `unwanted` counts the resources to delete, and `held` counts the actions that await
         // approval. Deletions that await approval do not start on their own, so exclude them.
         "failed" if counts.failed > 0 || counts.unwanted > stack.held => Some(format!(
-            "stack {name} has failed actions to retry ({} pending)",
+            "stack {name} has actions that failed and will be retried ({} pending)",
             resources(unsettled)
         )),
         _ => None,

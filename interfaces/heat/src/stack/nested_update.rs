@@ -49,7 +49,9 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
             change
         }
         None if !parameters.is_empty() => {
-            return Err(unsupported("The nested stack of a group has no parameters"));
+            return Err(unsupported(
+                "Cannot set parameters on a nested stack that represents a resource group",
+            ));
         }
         None => {
             let current = group_template(&call.load_details(stack.clone()).await?.members);
@@ -133,7 +135,8 @@ fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     };
     files.iter().find(differs).map_or(Ok(()), |file| {
         let name = &file.name;
-        let reason = format!("A nested stack cannot change the root stack's file {name:?}");
+        let reason =
+            format!("File {name:?} belongs to the root stack; update the root stack to change it");
         Err(unsupported(&reason))
     })
 }

@@ -111,7 +111,8 @@ impl Migration<'_> {
                 let errors = error.problems().iter();
                 let errors = errors.filter(|problem| problem.severity != "warning");
                 plan.blockers.extend(errors.map(checks::describe));
-                plan.blockers.push("Anneal rejects the template".to_owned());
+                plan.blockers
+                    .push("the template failed Anneal's validation".to_owned());
                 return Ok(());
             }
             Err(error) => return Err(error.into()),
@@ -210,7 +211,10 @@ impl Migration<'_> {
                 format!("see `anneal stack explain {name}`"),
             )),
             Ended::Gone | Ended::DeadlinePassed(_) => Err(Error::refused(
-                format!("{name} was removed from Anneal during the adoption"),
+                format!(
+                    "cannot finish the import: stack {name} was removed from Anneal while \
+                    its resources were being adopted"
+                ),
                 "",
             )),
         }

@@ -199,7 +199,10 @@ impl Migration<'_> {
             }
         }
         Err(Error::refused(
-            format!("Anneal has a stack named {name}, which may manage the same objects"),
+            format!(
+                "Anneal has a stack named {name}, which may manage the same objects as the \
+                stack being moved to Heat"
+            ),
             format!("see `anneal stack explain {name}`"),
         ))
     }
@@ -226,9 +229,9 @@ impl Migration<'_> {
                         "Heat already has a stack named {name} that may manage the same \
                              objects as the stack being moved"
                     ),
-                    "check whether the Heat stack manages these objects. If so, delete the saved \
-                     export. If not, pass the saved export to `anneal stack adopt` to return the \
-                     stack to Anneal",
+                    "if the Heat stack manages these objects, delete the saved export file. \
+                     Otherwise, return the stack to Anneal by passing that file to `anneal stack \
+                     adopt`",
                 ));
             }
             (None, None) => {
@@ -248,9 +251,12 @@ impl Migration<'_> {
             // run another action on the adopted stack.
             Some(_) => Ok(None),
             None => Err(Error::refused(
-                format!("{name} was removed from Heat before the move had finished"),
-                "if the stack's objects still exist, pass the saved export to `anneal stack \
-                 adopt` to manage them with Anneal again",
+                format!(
+                    "cannot finish the export: stack {name} was removed from Heat while its \
+                    resources were being adopted"
+                ),
+                "if the stack's objects still exist, recover the stack by passing the saved \
+                 export file to `anneal stack adopt`",
             )),
         }
     }

@@ -115,7 +115,7 @@ impl<'a> Session<'a> {
         // `backend` block that a wrapper tool generates.
         let has_backend = self.data_dir.join("terraform.tfstate").exists();
         if has_backend || config.root().module.backend.is_some() {
-            return Some("the Terraform backend's state".into());
+            return Some("the state stored in the Terraform backend".into());
         }
         let file = match self.identity.workspace.as_str() {
             DEFAULT_WORKSPACE => "terraform.tfstate".to_owned(),

@@ -86,7 +86,7 @@ fn cause(reason: ActionReason) -> Option<&'static str> {
         ActionReason::DeleteBecauseEachKey => "because the key is not in for_each",
         ActionReason::DeleteBecauseEnabledFalse => "because lifecycle.enabled is false",
         ActionReason::DeleteBecauseNoMoveTarget => {
-            "because it was moved to an address that is not in the configuration"
+            "because the resource was moved to an address that is not in the configuration"
         }
         ActionReason::ReadBecauseConfigUnknown => "because some arguments are not known yet",
         ActionReason::ReadBecauseDependencyPending => "because a dependency has pending changes",

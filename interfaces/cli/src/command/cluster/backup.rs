@@ -53,12 +53,12 @@ pub(crate) struct Inspect {
 #[derive(Debug, Args)]
 #[command(
     after_help = "After restoring, start the member with `anneal serve --data-dir DIR`. The \
-    member checks the outcome of the actions that were in progress, but does not create, update \
-    or delete anything until you run `anneal cluster resume`, which first lists the pending \
-    actions. Add more members with --join.\n\n\
-    A backup does not record which credentials were revoked after it was written, so a restore \
-    revokes every token that you do not keep. Certificates stay valid, because members need \
-    theirs to form the cluster, unless you pass --revoke-certificates."
+        member checks the outcome of the actions that were in progress, but does not create, \
+        update or delete anything until you run `anneal cluster resume`, which first lists the \
+        pending actions. Add more members with --join.\n\nA backup does not record which \
+        credentials were revoked after it was written, so a restore revokes every token by \
+        default. To keep a token, pass --keep-token ID. Certificates stay valid, because members \
+        need them to form the cluster. To revoke them too, pass --revoke-certificates."
 )]
 pub(crate) struct Restore {
     /// Backup file
@@ -356,11 +356,11 @@ fn print_new_cluster(
         return out.finish();
     }
     out.line(&format!(
-        "{}: created a new cluster with {} and {}, as of log entry {}",
+        "{}: created a new cluster with {stacks} and {resources}, as of log entry {index}",
         data_dir.display(),
-        text::pluralize(cluster.stacks, "stack"),
-        text::pluralize(cluster.resources, "resource"),
-        cluster.index,
+        stacks = text::pluralize(cluster.stacks, "stack"),
+        resources = text::pluralize(cluster.resources, "resource"),
+        index = cluster.index,
     ))?;
     if cluster.uncommitted > 0 {
         out.line(&match cluster.uncommitted {
@@ -375,8 +375,8 @@ fn print_new_cluster(
     }
     if cluster.missing > 0 {
         out.line(&format!(
-            "the recovered cluster is missing at least {} that other members had. If one of those \
-             members is still available, recover from its data directory instead",
+            "other members had newer data: the recovered cluster is missing at least {}. If one \
+             of those members is still available, recover from its data directory instead",
             match cluster.missing {
                 1 => "1 log entry".to_owned(),
                 more => format!("{more} log entries"),
@@ -421,8 +421,8 @@ fn credential_lines(
         (
             kept,
             format!(
-                "{} kept. If you revoked a token after this data was saved, revoke it again: \
-                 anneal token revoke ID",
+                "{} kept. Tokens that you revoked after the restored state was saved are valid \
+                 again. To revoke one, run: anneal token revoke ID",
                 count(kept)
             ),
         ),
@@ -438,13 +438,13 @@ fn credential_lines(
             certificate: anneal tls member|client --renew"
         }
         false => {
-            "TLS certificates are kept. If you revoked a certificate after this data was \
-            saved, revoke it again: anneal cluster revoke FILE"
+            "TLS certificates are kept. If you revoked a certificate after the restored state \
+             was saved, revoke it again: anneal cluster revoke FILE"
         }
     };
     lines.push(certificates.to_owned());
-    let records = "plan reviews are discarded. If you changed policies, secrets or webhooks after \
-        this data was saved, make those changes again";
+    let records = "plan reviews are discarded. If you changed policies, secrets or webhooks \
+        after the restored state was saved, make those changes again";
     lines.push(records.to_owned());
     lines
 }

@@ -162,12 +162,12 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
     if restored {
         warnings.extend(
             [
-                "warning: stacks and resources added since the recovery point are not listed. To \
-                 manage their existing objects, submit their templates with --adopt, then \
-                 preview again",
-                "warning: tokens and certificates revoked since the recovery point may be valid \
-                 again. Check `anneal token list` and `anneal cluster revoked`, and repeat any \
-                 missing revocation",
+                "warning: stacks and resources added after the restored state was saved are not \
+                 listed. To manage their existing objects, submit their templates with --adopt, \
+                 then preview again",
+                "warning: tokens and certificates revoked after the restored state was saved may \
+                 be valid again. Check `anneal token list` and `anneal cluster revoked`, and \
+                 repeat any missing revocation",
             ]
             .map(str::to_owned),
         );

@@ -21,10 +21,10 @@ const DEFAULT_DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 #[derive(Debug, Args)]
 #[command(
     after_help = "The member is drained first and removed once its running actions have \
-    finished. The command waits up to one minute for them, or as long as --wait specifies. If the \
-    member is unreachable or removed with --now, Anneal reads the affected resources to find the \
-    outcome of the interrupted actions. A command resource that has no `read` command stays on \
-    hold until you run `anneal resource resolve`."
+        finished. The command waits up to one minute for them, or as long as --wait specifies. \
+        If the member is unreachable or removed with --now, Anneal reads the affected resources \
+        to find the outcome of the interrupted actions. An interrupted Anneal::Command resource \
+        without a `read` property stays on hold until you run `anneal resource resolve`."
 )]
 pub(crate) struct Remove {
     /// ID or HOST:PORT of the member

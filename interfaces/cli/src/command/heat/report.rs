@@ -107,8 +107,12 @@ pub(super) fn describe(plans: &[Plan], target: &str) -> String {
             (Progress::Interrupted, _) => "an earlier move of this stack was interrupted and can \
                 be resumed"
                 .to_owned(),
-            (Progress::NotStarted, 0) => format!("{target} can adopt {resources} without changes"),
-            (_, count) => format!("{target} can adopt {resources}, and will update {count}"),
+            (Progress::NotStarted, 0) => {
+                format!("{target} can adopt {resources} without changing any")
+            }
+            (_, count) => {
+                format!("{target} can adopt {resources}, and will update {count} of them")
+            }
         };
         lines += &format!("{}: {summary}\n", text::one_line(&plan.name));
         for resource in &plan.resources {

@@ -33,7 +33,8 @@ impl ProtectedResources {
             .map_err(|reason| {
                 Failure::with_hint(
                     format!("cannot check {file} for protected resources: {reason}"),
-                    "fix the template, or pass --stack NAME instead of the template",
+                    "fix the template, or omit the template and select the stack with --stack \
+                     NAME",
                 )
             })?;
         let resources = template["resources"].as_object().into_iter().flatten();

@@ -22,12 +22,12 @@ const MAX_ACTIONS_PER_REQUEST: usize = 1000;
 /// Arguments of `anneal stack approve`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Anneal waits for approval before it deletes or replaces a stateful \
-    object, unless a plan or submitted change requested that action. Risky drift repairs also \
-    need approval, for example when many objects seem to be missing at once. The command shows \
-    these actions, asks for confirmation, and approves only the actions that it showed. Without a \
-    terminal and without --yes, the command changes nothing. With local state, the command always \
-    waits for the approved actions."
+    after_help = "Anneal waits for approval before it deletes or replaces a stateful object, \
+        unless a plan or submitted change requested that action. Risky drift repairs also need \
+        approval, for example when many objects seem to be missing at once.\n\nThis command \
+        shows these actions, asks for confirmation, and approves only the actions that it \
+        showed. Without a terminal and without --yes, the command changes nothing. With local \
+        state, the command runs the approved actions before it exits."
 )]
 pub(crate) struct Approve {
     #[command(flatten)]
@@ -113,7 +113,7 @@ impl Approve {
         let names = || self.resource.iter();
         if let Some(name) = names().find(|name| !actions.iter().any(|it| selects(name, it))) {
             return Err(Failure::with_hint(
-                format!("no action is held for resource {name}; nothing was approved"),
+                format!("resource {name} has no action that needs approval; nothing was approved"),
                 format!(
                     "to list the held actions, run `anneal stack approve {} --preview`",
                     stack.name

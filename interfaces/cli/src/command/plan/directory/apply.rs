@@ -228,8 +228,8 @@ impl<'a> Applier<'a> {
             if !applied.summary.has_changes || rounds > MAX_DEFERRED_ROUNDS {
                 let blocks = applied.summary.deferred.join(", ");
                 let hint = "these blocks cannot be planned because their `count`, `for_each` or \
-                            provider configuration is still unknown; use only values that are \
-                            known once the other resources have been applied";
+                    provider configuration is still unknown after the other resources were \
+                    applied; replace the unknown values with variables or constants";
                 return Err(Failure::with_hint(
                     format!("still deferred: {blocks}"),
                     hint,
@@ -266,8 +266,8 @@ impl<'a> Applier<'a> {
         {
             self.show(plan)?;
             return Err(incomplete(
-                "the remaining (deferred) changes would update, replace or delete existing \
-                 objects, which --yes does not approve",
+                "--yes does not approve the remaining changes, because they were not in the \
+                 first plan and would update, replace or delete existing objects",
             ));
         }
         let reviewed = self.review(request, plan).await;
