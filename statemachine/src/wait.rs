@@ -251,7 +251,8 @@ impl fmt::Display for WaitReason {
         match self {
             Self::LateEffect { until_ms } => write!(
                 f,
-                "waiting until {until_ms} ms (cluster clock) in case an interrupted call completes"
+                "an interrupted provider call may still complete; waiting until cluster time \
+                 {until_ms} ms"
             ),
             Self::BackingOff {
                 attempts,

@@ -204,8 +204,7 @@ impl Record {
     pub(crate) fn difference(&self, reviewed: &Self) -> Option<String> {
         if self.is_directory_lost != reviewed.is_directory_lost {
             return Some(
-                "since the plan was created, the stack's working directory was lost, or was \
-                 missing and has reappeared"
+                "the stack's working directory was lost or recovered after the plan was created"
                     .to_owned(),
             );
         }

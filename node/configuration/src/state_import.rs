@@ -33,7 +33,8 @@ pub(crate) fn read(
     }
     let state = state_file::read(bytes, context)?;
     let tainted = state.resources.iter().filter(|(_, object)| object.tainted);
-    let advice = "Replace the object with `tofu apply`, or accept it with `tofu untaint`.";
+    let advice =
+        "Replace the tainted object with `tofu apply`, or clear the taint with `tofu untaint`.";
     refuse(tainted.map(|it| it.0), "the object is tainted", advice)?;
     Ok(state)
 }

@@ -52,10 +52,9 @@ impl<'a> Stored<'a> {
         let unknown = self.managed().filter(|it| it.1.is_deletion_unknown);
         unknown.map(|(address, _)| {
             Diagnostic::warning(format!(
-                "no plan can cancel the deletion of {address}, because the last attempt may \
-                 already have deleted the object. Anneal retries the deletion unless the stack is \
-                 paused. Until the deletion finishes, applying a configuration that declares the \
-                 object fails"
+                "no plan can cancel the deletion of {address}, because the object may already \
+                 be gone. Let the deletion finish (resume the stack if it is paused) before you \
+                 declare the resource again"
             ))
         })
     }

@@ -39,8 +39,8 @@ impl fmt::Display for MissingKey {
             f,
             "the backup {} needs the encryption key{id} that the cluster used at {created}, but \
              {given}. Rotating the key does not re-encrypt backups. Pass the backup's key with \
-             --encryption-key-file, --encryption-key-command or ANNEAL_ENCRYPTION_KEY; if you give \
-             several keys, one per line, each is tried",
+             --encryption-key-file, --encryption-key-command or ANNEAL_ENCRYPTION_KEY (to try \
+             several keys, give one per line)",
             self.backup
         )
     }

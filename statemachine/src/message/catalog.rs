@@ -41,7 +41,7 @@ messages! {
         /// A drift check found no differences.
         CheckPassed = "check_passed" => ("no drift detected");
         /// The stack's current revision was saved as a snapshot.
-        SnapshotTaken = "snapshot_taken" => ("the current revision was saved");
+        SnapshotTaken = "snapshot_taken" => ("the current revision was saved as a snapshot");
         /// A create or update succeeded; `remark` is a note from the provider.
         Applied { remark: Option<Text> } = "applied" => ("done{}", suffix("; ", remark));
         /// An existing object was imported instead of created.
@@ -67,25 +67,27 @@ messages! {
         /// The object is deleted before its replacement exists, although it has dependents.
         DeletedBeforeReplacement { dependent: Text, more: Option<u64> } = "deleted_before_replacement"
         => (
-            "deleted before its replacement is created, although still referenced by {dependent}{}",
+            "the object is deleted before its replacement is created, although still referenced \
+             by {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A removed resource is deleted early so that a dependency can be replaced.
         DeletedToUnblockDependency { dependent: Text, more: Option<u64> } = "deleted_to_unblock_dependency"
         => (
-            "deleted early so that a dependency can be replaced; this resource is still referenced \
-             by {dependent}{}",
+            "the object is deleted early so that a dependency can be replaced; this leaves a \
+             broken reference in {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A removed resource is deleted early because `resource` needs its name.
         DeletedToFreeName { resource: Text, dependent: Text, more: Option<u64> } = "deleted_to_free_name"
         => (
-            "deleted to free the name for {resource}, although still referenced by \
-             {dependent}{}",
+            "the object is deleted because {resource} needs its name, although it is still \
+             referenced by {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A replaced instance matches the template again and is back in use.
-        InstanceReused = "instance_reused" => ("reusing the previous instance");
+        InstanceReused = "instance_reused" => ("reusing the previous object, which matches the \
+                                                template again");
         /// A renamed resource keeps its object.
         Moved { previous_name: Text } = "moved"
             => ("renamed from {previous_name}; the existing object is kept");
@@ -102,12 +104,13 @@ messages! {
         /// Another instance has the same name; a refresh will determine the owner.
         NameDisputed { instance: u64 } = "name_disputed"
             => (
-                "this instance and instance {instance} use the same object name; a refresh will \
-                 show which of them owns the object"
+                "another resource instance ({instance}) uses the same name; Anneal will refresh \
+                 the object to determine its owner"
             );
         /// The object is gone; its name now belongs to another instance.
         NameTakenOver { instance: u64 } = "name_taken_over"
-            => ("this object no longer exists: its name now belongs to instance {instance}");
+            => ("this object no longer exists: another resource instance ({instance}) now uses \
+                 its name");
         /// A refresh found that the interrupted action produced the expected object.
         RefreshedMatching = "refreshed_matching" => ("refreshed: exists and matches the template");
         /// A refresh found the object, but it differs from the template.
@@ -116,7 +119,8 @@ messages! {
         /// A refresh confirmed that the object does not exist.
         RefreshedAbsent = "refreshed_absent" => ("refreshed: does not exist");
         /// A refresh found no object, but the interrupted call may still create one.
-        RefreshedNotYetPresent = "refreshed_not_yet_present" => ("refreshed: does not exist yet");
+        RefreshedNotYetPresent = "refreshed_not_yet_present" => (
+            "refreshed: does not exist yet, but the interrupted call may still create it");
         /// A refresh found that a known object no longer exists.
         RefreshedGone = "refreshed_gone" => ("refreshed: no longer exists");
         /// An update found that the object no longer exists.
@@ -140,7 +144,7 @@ messages! {
         RetryRequested = "retry_requested" => ("retry requested");
         /// The resource will adopt the object that a lost cluster created for it.
         AdoptionScheduled = "adoption_scheduled"
-            => ("the object left by the lost cluster will be adopted");
+            => ("the existing object, created by a lost cluster, will be adopted");
         /// The resource will import an existing object.
         ImportScheduled { physical_id: Text } = "import_scheduled"
             => ("{physical_id} will be imported");
@@ -171,8 +175,8 @@ messages! {
         /// An operator assigned this object's name to another instance.
         ResolvedReassigned { instance: u64 } = "resolved_reassigned"
             => (
-                "resolved by an operator: the object with this name belongs to instance \
-                 {instance}"
+                "resolved by an operator: the object with this name is managed by another \
+                 resource instance ({instance})"
             );
         /// The resource received a signal.
         SignalReceived { id: Text } = "signal_received" => ("signal {id}");
@@ -225,8 +229,8 @@ messages! {
             );
         /// The previous definition cannot be restored.
         RestoreImpossible = "restore_impossible" => (
-            "cannot recreate the old object: its properties refer to a dependency that this \
-             resource no longer has"
+            "cannot recreate the resource from its previous definition, which references a \
+             removed dependency"
         );
         /// The provider is still waiting for a signal after its own deadline.
         SignalOverdue = "signal_overdue" => ("still waiting for a signal after the deadline");
@@ -307,8 +311,8 @@ messages! {
         /// The resource's host has no live engine.
         HostUnavailable { host: Text } = "host_unavailable" => (
             "host {host} has no live engine: start a member on that host, or, if the host is \
-             permanently lost, run `anneal engine forget {host}` and change any placement that \
-             names it"
+             permanently lost, run `anneal engine forget {host}` and remove the host from any \
+             `placement` setting"
         );
         /// The outcome of an interrupted call is known only to a host with no live engine.
         CallHostUnavailable { action: Text, host: Text } = "call_host_unavailable" => (
@@ -358,7 +362,7 @@ messages! {
         );
         /// Deleting a stateful object needs approval.
         DeletionHeld = "deletion_held"
-            => ("deletion needs approval: no plan or submitted change asked for it");
+            => ("deletion needs approval: the deletion was not part of a plan or stack update");
         /// A stateful object must be replaced along with `dependency`, which needs approval.
         CascadeHeld { dependency: Text } = "cascade_held"
             => (

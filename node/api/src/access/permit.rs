@@ -160,14 +160,17 @@ fn missing_permission(
 ) -> Status {
     let name = caller.name();
     let needed = match (required, namespace) {
-        (RequiredAccess::Public, _) => "nothing".to_owned(),
+        (RequiredAccess::Public, _) => "the request requires no role".to_owned(),
         (
             RequiredAccess::InAnyNamespace(role)
             | RequiredAccess::InNamespace(role)
             | RequiredAccess::RoleOrResourceToken(role),
             Some(namespace),
         ) => {
-            format!("the role {} in namespace {namespace}", role.as_str())
+            format!(
+                "the request requires the role {} in namespace {namespace}",
+                role.as_str()
+            )
         }
         (
             RequiredAccess::InAnyNamespace(role)
@@ -175,10 +178,13 @@ fn missing_permission(
             | RequiredAccess::RoleOrResourceToken(role),
             None,
         ) => {
-            format!("the role {}", role.as_str())
+            format!("the request requires the role {}", role.as_str())
         }
         (RequiredAccess::InAllNamespaces(role), _) => {
-            format!("the role {} in all namespaces", role.as_str())
+            format!(
+                "the request requires the role {} in all namespaces",
+                role.as_str()
+            )
         }
         (RequiredAccess::Member, _) => {
             return permission_denied(&format!(
@@ -189,7 +195,7 @@ fn missing_permission(
     };
     let granted: Vec<String> = caller.grants.iter().map(ToString::to_string).collect();
     permission_denied(&format!(
-        "permission denied for {name}: the request requires {needed}, but the caller has {}",
+        "permission denied for {name}: {needed}, but the caller has {}",
         granted.join(", ")
     ))
 }

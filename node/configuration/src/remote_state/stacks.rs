@@ -27,7 +27,7 @@ use crate::load;
 const ANNEAL: &str = "anneal";
 
 const NAME_THE_STACK: &str =
-    "name the stack with backend = \"anneal\" and config = { stack = \"NAME\" }";
+    "select the stack by name: set backend = \"anneal\" and config = { stack = \"NAME\" }";
 
 /// Reads and caches the outputs of other stacks for a plan's `terraform_remote_state` data sources.
 pub(crate) struct SourceStacks<'a> {
@@ -157,9 +157,9 @@ impl<'a> SourceStacks<'a> {
                      the stack"
                 ),
                 format!(
-                    "Anneal does not read Terraform's backends, so apply the other configuration \
-                     with Anneal first. If its `backend` block is partial or uses variables, \
-                     {NAME_THE_STACK}"
+                    "Anneal does not read Terraform's backends, so first use Anneal to apply \
+                     the configuration that owns this state. If that configuration's `backend` \
+                     block is partial or uses variables, {NAME_THE_STACK}"
                 ),
             ),
         };
@@ -205,10 +205,10 @@ impl<'a> SourceStacks<'a> {
         {
             let directory = directory.display();
             let summary = format!("the state file in {directory} may be out of date");
-            let detail = "The other configuration is managed by Anneal, which does not update \
-                          Terraform state files. Refresh the file with `anneal stack export STACK \
-                          --tfstate FILE --show-secrets`, or apply both configurations to the same \
-                          cluster.";
+            let detail = "The configuration in that directory is managed by Anneal, which does \
+                 not update Terraform state files. Refresh the state file with `anneal \
+                 stack export STACK --tfstate FILE --show-secrets`, or apply both \
+                 configurations to the same cluster.";
             self.warn(Diagnostic::warning(summary).with_detail(detail), request);
         }
     }

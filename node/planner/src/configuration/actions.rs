@@ -161,10 +161,12 @@ fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
     });
     let waits = actions.order.iter().map(|step| step.after.len());
     let excess = if actions.count() > MAX_PLANNED_ACTIONS {
-        format!("the plan replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects")
+        format!(
+            "the plan replaces, repairs or stops managing more than {MAX_PLANNED_ACTIONS} objects"
+        )
     } else if ordered.sum::<usize>() > MAX_ORDERED_ACTIONS {
         format!(
-            "the plan has more than {MAX_ORDERED_ACTIONS} actions that must run before or after a \
+            "the plan has more than {MAX_ORDERED_ACTIONS} actions whose order depends on a \
              deletion"
         )
     } else if waits.sum::<usize>() > MAX_STEP_DEPENDENCIES {
@@ -226,8 +228,8 @@ pub(super) fn check_unfinished_deletions_are_targeted(
     });
     match omitted {
         Some(instance) => Err(SubmitError::Argument(format!(
-            "the plan omits {}, whose deletion by an earlier apply is unfinished and would \
-             continue: add the address with -target, or plan without -target",
+            "the plan omits {}, which an earlier apply is still deleting: add the address with \
+             -target, or plan without -target",
             instance.name
         ))),
         None => Ok(()),

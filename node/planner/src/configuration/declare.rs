@@ -120,8 +120,9 @@ impl Declarer<'_> {
                 // A plan cannot both import and replace an object. Approving the replacement needs
                 // the instance's id, which is assigned only when the import is committed.
                 InstanceAction::Replace { .. } => {
-                    "the same plan would replace the object; import it with a configuration that \
-                     matches the object, and change the configuration afterwards"
+                    "a plan cannot both import and replace the object; import it with a \
+                     configuration that matches the object, and change the configuration \
+                     afterwards"
                 }
                 _ => {
                     let object = ExistingObject {

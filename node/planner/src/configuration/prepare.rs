@@ -153,8 +153,8 @@ impl ConfigurationSources<'_> {
                     deletes_stack: false,
                 }),
                 Purpose::Apply { .. } => Err(SubmitError::Internal(
-                    "cannot apply the plan: planning did not produce the \
-                        data needed to verify it"
+                    "internal error: cannot verify the plan before applying it; create a new \
+                     plan and try again"
                         .to_owned(),
                 )),
             };

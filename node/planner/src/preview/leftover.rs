@@ -249,16 +249,17 @@ impl LeftoverSearch {
         for resource in resources {
             if let Some(id) = found.physical_ids.get(&resource.name) {
                 resource.action = "take_back".to_owned();
-                resource.because = format!("adopts an object left by a lost cluster: {id}");
+                resource.because =
+                    format!("this resource adopts an object left by a lost cluster: {id}");
             } else if let Some(reason) = found.inconclusive.get(&resource.name) {
                 resource.because = format!(
-                    "could not check whether the previous cluster already created this object: \
+                    "could not check whether the lost cluster already created this object: \
                      {reason}"
                 );
             } else if let Some(reason) = found.may_duplicate.get(&resource.name) {
                 resource.because = format!(
-                    "may create a duplicate if the lost cluster already \
-                    created this object: {reason}"
+                    "applying may create a duplicate if the lost cluster already created this \
+                     object: {reason}"
                 );
             }
         }
@@ -355,8 +356,7 @@ impl SearchTarget {
     async fn search(&self, replica: &Replica, stack: &str) -> Result<Option<String>, String> {
         if let Some(host) = &self.remote_host {
             return Err(format!(
-                "only host {host} can search for the existing object, and will do so when the \
-                 cluster is resumed"
+                "the check must run on host {host}, and is postponed until the cluster is resumed"
             ));
         }
         let cluster_id = &replica.addressee().cluster_id;

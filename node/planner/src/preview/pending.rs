@@ -110,8 +110,8 @@ impl Planner<'_> {
         if change.is_forced && (row.assignment.is_some() || row.observed == ObservedState::Unknown)
         {
             return Err(SubmitError::Argument(format!(
-                "cannot replace {name} until its last action has a result; run `anneal stack \
-                 explain`, and try again"
+                "cannot replace {name} while its last action is still running or has an unknown \
+                 outcome; run `anneal stack explain`, and try again"
             )));
         }
         change.is_only_repair = change.repairs_drift
@@ -245,7 +245,7 @@ impl Planner<'_> {
         if !drifted.is_empty() && !change.may_be_replaced {
             change.forcing = self.forcing_if_changed(definition, instances, &after, &drifted)?;
             if !change.forcing.is_empty() {
-                reason += ", and the provider may be unable to repair it in place";
+                reason += ", and the provider may be unable to repair the drift in place";
                 change.note_possible_replacement(reason.clone());
             }
         }

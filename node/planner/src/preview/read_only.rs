@@ -69,7 +69,8 @@ impl Planner<'_> {
         }
         if change.action == "unchanged" {
             (change.action, change.drifted) = ("update", true);
-            "reading the data again returned a different result".clone_into(&mut change.reason);
+            "the data source's result has changed since the last read"
+                .clone_into(&mut change.reason);
         }
         change.reference_id = reference_id.map(|id| KnownValue {
             value: id.into(),

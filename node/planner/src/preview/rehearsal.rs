@@ -88,8 +88,8 @@ impl Planner<'_> {
             return Ok(import.map(|_| PlannedChange {
                 has_unknown_values: true,
                 attributes: Some(Values::new()),
-                reason: "the import cannot be checked, because the resource refers to another \
-                    resource that is not adopted"
+                reason: "cannot compare the imported object with the template, because the \
+                     resource depends on a resource that is not imported"
                     .into(),
                 ..PlannedChange::new("import")
             }));

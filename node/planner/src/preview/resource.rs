@@ -102,7 +102,9 @@ impl Planner<'_> {
             });
         }
         if config.moves || self.changes_location(type_name, &applied_body, &definition.body) {
-            let because = "the provider configuration now targets a different location".to_owned();
+            let because = "the provider configuration now targets a different location, such as \
+                 another region or account"
+                .to_owned();
             return Ok(PlannedChange {
                 reason: because,
                 ..self.plan_replace(definition)
@@ -352,8 +354,8 @@ impl Planner<'_> {
                 (true, _) => "the existing object is being deleted".to_owned(),
                 (false, Some(id)) => {
                     format!(
-                        "references the external object {id}, which Anneal reads but never \
-                        modifies"
+                        "this resource references the external object {id}, which Anneal reads \
+                         but never modifies"
                     )
                 }
                 (false, None) => String::new(),

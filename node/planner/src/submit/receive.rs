@@ -165,12 +165,12 @@ fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<
     }
     let shown: String = name.chars().take(NAME_LIMIT).collect();
     let first = if is_valid_first('0') {
-        "the name must start with a letter or digit"
+        "a letter or digit"
     } else {
-        "the name must start with a letter"
+        "a letter"
     };
     Err(SubmitError::Argument(format!(
-        "invalid {subject} `{shown}`: {first}, contain only letters, \
+        "invalid {subject} `{shown}`: the name must start with {first}, contain only letters, \
          digits, `_`, `.` or `-`, and have at most {NAME_LIMIT} characters"
     )))
 }

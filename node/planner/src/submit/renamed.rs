@@ -106,8 +106,9 @@ pub(super) fn check_deferred(
         });
         if has_members {
             return Err(SubmitError::Argument(format!(
-                "cannot rename {old} to {new}: its contents depend on a value that is not known \
-                 yet; rename it and change its properties in separate updates"
+                "cannot rename {old} to {new}: its nested resources depend on a value that is \
+                 not known yet; rename the resource and change its properties in separate \
+                 updates"
             )));
         }
     }
@@ -165,7 +166,7 @@ fn explicit_moves(
                 // If the move's target has no definition, a condition has disabled it. Ignore the
                 // move in that case, so that the old resource is deleted.
                 let Some(_) = existing else { continue };
-                format!("{new} already exists and has its own object")
+                format!("a resource named {new} already exists")
             }
         };
         return Err(SubmitError::Argument(format!(
@@ -312,7 +313,7 @@ mod tests {
         );
         assert_eq!(
             message(target_exists),
-            "moved.a: cannot move the object to b: b already exists and has its own object"
+            "moved.a: cannot move the object to b: a resource named b already exists"
         );
     }
 

@@ -76,8 +76,7 @@ impl Submitter {
     ) -> Result<ConfigurationChange, SubmitError> {
         if received.header.plan_id.is_none() || received.document.data.is_empty() {
             let message = "cannot apply a Terraform configuration without a plan: request a \
-                           preview first, then submit the plan id and the plan record from its \
-                           response";
+                 plan first, then submit the returned plan and its id";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let prepared = self.prepare_configuration(received, true).await?;

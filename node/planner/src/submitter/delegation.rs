@@ -88,9 +88,7 @@ impl Submitter {
         }
         let change = decode(encoded.into()).ok_or_else(|| {
             SubmitError::Internal(
-                "cannot decode the plan returned by the cluster member that \
-                computed it"
-                    .to_owned(),
+                "cannot decode the plan received from another cluster member".to_owned(),
             )
         })?;
         self.deduplicated(context.request, async {

@@ -78,7 +78,7 @@ pub enum RenewalRejection {
     NoQuorum,
     /// The engine is not registered, or the heartbeat belongs to another registration of the same
     /// engine.
-    #[error("the engine is not registered, or a newer registration has replaced this one")]
+    #[error("the engine is not registered, or its heartbeat uses an outdated registration")]
     NotRegistered,
 }
 

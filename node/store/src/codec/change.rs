@@ -70,7 +70,7 @@ pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStac
     use change_stack::Change as From;
     let to = match required(
         change.change,
-        "the `change` field of a stack change is missing",
+        "a `ChangeStack` command is missing its `change` field",
     )? {
         From::Create(difference) => Change::Create {
             difference: read_difference(Some(difference))?,
@@ -184,7 +184,7 @@ fn from_difference(difference: &Difference) -> proto::Difference {
 fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, DecodeError> {
     let difference = required(
         difference,
-        "the `difference` field of a stack change is missing",
+        "a `ChangeStack` command is missing its `difference` field",
     )?;
     Ok(Difference {
         set: difference

@@ -336,7 +336,10 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
         },
         Kind::CreateToken(create) => CommandKind::CreateToken {
             request: parts::read_request(&create.request)?,
-            token: access::read_token(required(create.token, "a token is missing")?)?,
+            token: access::read_token(required(
+                create.token,
+                "a `CreateToken` command is missing its `token` field",
+            )?)?,
         },
         Kind::RevokeToken(revoke) => CommandKind::RevokeToken {
             request: parts::read_request(&revoke.request)?,
@@ -391,9 +394,12 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
         Kind::Asked(audited) => {
             let command = required(
                 audited.command,
-                "the command of an audited request is missing",
+                "a Raft log entry is missing its `command` field",
             )?;
-            let kind = required(command.kind, "the command of an audited request is missing")?;
+            let kind = required(
+                command.kind,
+                "a Raft log entry is missing its `command` field",
+            )?;
             CommandKind::Audited {
                 caller: audited.by.into(),
                 trace: parts::read_optional_text(audited.trace),

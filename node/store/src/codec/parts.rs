@@ -91,7 +91,7 @@ pub(super) fn read_engine(engine: Option<proto::EngineRef>) -> Result<EngineRef,
     let proto::EngineRef {
         member,
         incarnation,
-    } = required(engine, "an engine is missing")?;
+    } = required(engine, "a protobuf message is missing its `engine` field")?;
     Ok(EngineRef {
         member,
         incarnation,
@@ -360,7 +360,9 @@ pub(super) fn read_error_class(value: i32) -> Result<ErrorClass, DecodeError> {
     Ok(
         match read_enum::<proto::ErrorClass>(value, "error class")? {
             proto::ErrorClass::Unspecified => {
-                return Err(DecodeError::Missing("an error class is missing"));
+                return Err(DecodeError::Missing(
+                    "a failure record is missing its `class` field",
+                ));
             }
             proto::ErrorClass::Transient => ErrorClass::Transient,
             proto::ErrorClass::Quota => ErrorClass::Quota,

@@ -134,7 +134,10 @@ pub fn transfer_request(
 pub fn read_transfer_request(
     request: proto::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, DecodeError> {
-    let from = read_vote(required(request.from, "the leader's vote is missing")?);
+    let from = read_vote(required(
+        request.from,
+        "the `from` field of a leadership transfer request is missing",
+    )?);
     Ok(TransferLeaderRequest::new(
         from,
         request.to,
@@ -172,8 +175,14 @@ pub fn read_transfer_response(
     Ok(match response.refusal {
         None => Ok(()),
         Some(Refusal::VoteChanged(refusal)) => Err(TransferLeaderError::VoteChanged {
-            expected: read_vote(required(refusal.expected, "the expected vote is missing")?),
-            actual: read_vote(required(refusal.found, "the actual vote is missing")?),
+            expected: read_vote(required(
+                refusal.expected,
+                "the `expected` field of a leadership transfer response is missing",
+            )?),
+            actual: read_vote(required(
+                refusal.found,
+                "the `found` field of a leadership transfer response is missing",
+            )?),
         }),
         Some(Refusal::LogNotFlushed(refusal)) => Err(TransferLeaderError::LogNotFlushed {
             expected: refusal.expected.map(read_log_id),

@@ -314,7 +314,10 @@ pub fn observed(item: &ObserveItem) -> proto::Observed {
 /// Converts a drift observation from protobuf.
 pub fn read_observed(item: proto::Observed) -> Result<ObserveItem, DecodeError> {
     use observed::Seen as From;
-    let seen = match required(item.seen, "the result of a drift check is missing")? {
+    let seen = match required(
+        item.seen,
+        "a drift report is missing its result (the `seen` field)",
+    )? {
         From::Same(proto::Nothing {}) => DriftObservation::InSync,
         From::Vanished(proto::Nothing {}) => DriftObservation::Vanished,
         From::Changed(difference) => DriftObservation::Changed {

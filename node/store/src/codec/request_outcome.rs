@@ -45,7 +45,10 @@ pub(super) fn encode_outcome(outcome: &Outcome) -> proto::AnswerRow {
 }
 
 pub(super) fn read_outcome(row: proto::AnswerRow) -> Result<Outcome, DecodeError> {
-    let answer = required(row.answer, "the outcome of a request is missing")?;
+    let answer = required(
+        row.answer,
+        "the `answer` field of a stored response is missing",
+    )?;
     Ok(match answer {
         Answer::Taken(proto::Nothing {}) => Outcome::Accepted,
         Answer::Stack(proto::StackAnswer {
@@ -67,7 +70,7 @@ pub(super) fn read_outcome(row: proto::AnswerRow) -> Result<Outcome, DecodeError
         Answer::Fired(count) => Outcome::Fired { count },
         Answer::Rejected(rejection) => Outcome::Rejected(read_rejection(required(
             rejection.why,
-            "a rejection is missing",
+            "the record of a rejected request is missing its reason (the `why` field)",
         )?)?),
     })
 }

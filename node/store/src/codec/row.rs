@@ -323,7 +323,9 @@ fn engine(row: &EngineRow) -> proto::EngineRow {
 fn read_engine(row: proto::EngineRow) -> Result<EngineRow, DecodeError> {
     let lease = match parts::read_enum::<proto::LeaseState>(row.lease, "lease state")? {
         proto::LeaseState::Unspecified => {
-            return Err(DecodeError::Missing("a lease state is missing"));
+            return Err(DecodeError::Missing(
+                "the `lease` field of an engine record is missing",
+            ));
         }
         proto::LeaseState::Live => LeaseState::Live,
         proto::LeaseState::Draining => LeaseState::Draining,

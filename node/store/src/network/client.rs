@@ -318,7 +318,8 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
         let checkpoint = match snapshot.snapshot {
             CheckpointData::Local(checkpoint) => checkpoint,
             CheckpointData::Received(_) => {
-                let reason = "a received checkpoint must be finalized before it can be sent";
+                let reason = "internal error: cannot send a checkpoint that this member has not \
+                     installed yet";
                 return Err(Unreachable::from_string(reason).into());
             }
         };

@@ -64,7 +64,10 @@ impl fmt::Display for MemberRelease {
             None => write!(f, " is unreachable"),
             Some(release) => {
                 let level = release.newest_level;
-                write!(f, " runs a release that only supports level {level}")
+                write!(
+                    f,
+                    " runs a release that only supports feature level {level}"
+                )
             }
         }
     }
@@ -343,7 +346,7 @@ mod tests {
         assert_eq!(
             next_level(&members, 0).unwrap_err().to_string(),
             "the cluster stays at feature level 0: member 2 at host-2:7400 runs a release \
-             that only supports level 0; member 3 at host-3:7400 is unreachable"
+             that only supports feature level 0; member 3 at host-3:7400 is unreachable"
         );
     }
 }

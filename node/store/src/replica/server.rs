@@ -85,7 +85,8 @@ impl Peer for PeerService {
                     stopped(error)
                 })?;
                 replica.prepare_for_levels(&request.entries).map_err(|error| {
-                    anneal_telemetry::warn!(target: LOG_TARGET, %error, "failed to record a new feature level; rejecting the entries");
+                    anneal_telemetry::warn!(target: LOG_TARGET, %error,
+                        "failed to record a new feature level; rejecting the leader's log entries");
                     stopped(error)
                 })?;
                 Ok(request)

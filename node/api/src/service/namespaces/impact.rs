@@ -92,7 +92,7 @@ impl Impact {
             } else if let Some(host) = host_outside_pool(state, compliance.policy, id) {
                 let message = format!(
                     "stack {name} has resources on host {host}; actions on them wait until that \
-                     host joins the pool"
+                     host joins the namespace's host pool"
                 );
                 (Rule::Pool, message)
             } else {
@@ -101,8 +101,7 @@ impl Impact {
             let rolls_back = stack.row.options.on_failure == OnFailure::Rollback;
             if rolls_back && stack.status != view::Status::Converged && !stack.row.paused {
                 message +=
-                    "; the stack is also paused, so that its unfinished change does not fail and \
-                     roll back";
+                    "; the stack is also paused, to prevent a rollback of its unfinished change";
                 self.to_pause.push(name.clone());
             }
             self.warnings.push(warning(rule, name, message));
@@ -147,8 +146,9 @@ fn missing_user(policy: &Policy, rules: &v1::NamespacePolicy) -> Option<PolicyWa
         || (rules.providers.as_ref()).is_none_or(|it| it.patterns.iter().any(allows_plugin))
         || (rules.provisioners.as_ref())
             .is_none_or(|it| it.patterns.iter().any(allows_provisioner));
-    let message = "the policy allows commands, files or plugins, which run as the same OS user as \
-        the Anneal server and so can bypass the policy: add --user to run them as another user";
+    let message = "the policy allows commands, files or plugins, which have the Anneal server's \
+         OS privileges and so can bypass the policy: add --user to use a separate OS \
+         user";
     (runs_programs && policy.user.is_none()).then(|| warning("user", "", message.to_owned()))
 }
 
@@ -158,7 +158,7 @@ pub(super) fn changed_user(
 ) -> Option<PolicyWarning> {
     let previous = before.policy.as_ref().and_then(|it| it.user.as_deref());
     (before.stacks > 0 && previous != user).then(|| {
-        let user = user.map_or("the member's own user".to_owned(), |it| {
+        let user = user.map_or("the Anneal server's OS user".to_owned(), |it| {
             format!("user {it}")
         });
         let message = format!(
@@ -179,8 +179,7 @@ fn exceeded_limits(
     ];
     results.into_iter().filter_map(Result::err).map(|it| {
         let message = format!(
-            "the namespace already exceeds its quota and cannot grow: the policy \
-            forbids {}",
+            "the namespace already exceeds its quota and cannot grow: the quota does not allow {}",
             it.subject
         );
         warning(it.rule, "", message)

@@ -212,14 +212,14 @@ fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
         format!("{name} cannot approve its own plan")
     } else if approver.key == entry.stored.planner {
         format!(
-            "{name} and {} count as one identity, because their credentials have the same name or \
-             were issued by the same namespace administrator",
+            "{name} and {} count as one identity, because their credentials have the same name \
+             or were issued by the same namespace administrator, who could use both",
             review.planned_by
         )
     } else if approver.token_created_ms > review.created_ms {
         format!(
-            "the access token of {name} was created after the plan, so it can approve only \
-            later plans"
+            "the access token of {name} was created after the plan; an approver's token must be \
+             older than the plan"
         )
     } else {
         return None;
@@ -239,31 +239,51 @@ fn wrong_state(review: &v1::Review) -> Status {
         )
     };
     let again = || "to request a new review, run `anneal plan --request-review`".to_owned();
+    let id = &review.id;
     let (code, state, advice) = match review.state() {
         ReviewState::Pending => (
             "review_required",
-            "is not approved yet",
+            format!("review {id} is not approved yet"),
             format!(
                 "ask an operator other than the plan's author to {}",
                 run("approve")
             ),
         ),
-        ReviewState::Approved => ("review_decided", "is already approved", run("apply")),
+        ReviewState::Approved => (
+            "review_decided",
+            format!("review {id} is already approved"),
+            run("apply"),
+        ),
         ReviewState::Applying => (
             "review_decided",
-            "is being applied",
+            format!("review {id} is being applied"),
             format!("if the apply was interrupted, {}", run("apply")),
         ),
-        ReviewState::Applied => ("review_decided", "was already applied", again()),
-        ReviewState::Rejected => ("review_decided", "was rejected", again()),
-        ReviewState::Expired => ("review_expired", "has expired", again()),
+        ReviewState::Applied => (
+            "review_decided",
+            format!("review {id} was already applied"),
+            again(),
+        ),
+        ReviewState::Rejected => (
+            "review_decided",
+            format!("review {id} was rejected"),
+            again(),
+        ),
+        ReviewState::Expired => (
+            "review_expired",
+            format!("review {id} has expired"),
+            again(),
+        ),
         ReviewState::Stale | ReviewState::Unspecified => (
             "plan_stale",
-            "is stale, because the stack or its credentials have changed since the plan",
+            format!(
+                "review {id} is stale, because the stack or its credentials have changed since \
+                 the plan"
+            ),
             again(),
         ),
     };
-    let message = format!("review {} {state}: {advice}", review.id);
+    let message = format!("{state}: {advice}");
     status(Code::FailedPrecondition, code, &message)
 }
 

@@ -23,8 +23,8 @@ impl Compiler {
         let texts = SourceTexts::read(received)?;
         let header = &received.header;
         if header.nested_update.is_some() {
-            let message = "a patch cannot update a nested stack: send an update request instead, \
-                           and set `keep_absent` to keep the values that you omit";
+            let message = "nested stacks do not support patch requests: for a partial change, \
+                 send an update request with `keep_absent` set";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         if !header.imports.is_empty() {
