@@ -97,7 +97,10 @@ fn count(value: &Value) -> Result<Expansion, String> {
 
 fn for_each(value: &Value) -> Result<Expansion, String> {
     if value.marks().sensitive {
-        return Err("must not be sensitive, because its keys appear in addresses".to_owned());
+        return Err(
+            "must not be sensitive, because its keys are displayed in resource addresses"
+                .to_owned(),
+        );
     }
     match value.ty() {
         Type::Dynamic | Type::Map(_) | Type::Object(_) => {

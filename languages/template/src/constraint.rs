@@ -70,7 +70,7 @@ pub(crate) fn describe_violation(
         }
         Err(reason) => Some(
             format!(
-                "{} cannot be checked against {}: {reason}",
+                "{} cannot be checked against the constraint {}: {reason}",
                 shown(),
                 words()
             )

@@ -177,7 +177,8 @@ impl Reporter<'_> {
             _ => !is_empty(node),
         };
         let found = node.describe_type();
-        let message = format!("expected true or false, but found {found}, which counts as {flag}");
+        let message =
+            format!("expected true or false, but found {found}; treating the value as {flag}");
         self.warning(node, path, message);
         flag
     }

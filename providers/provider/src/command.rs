@@ -261,8 +261,8 @@ impl Provider for CommandProvider {
             Err(_) => properties.contains_key("read"),
         };
         (!can_read).then(|| {
-            "the resource has no `read` command to detect an existing object, so \
-                             `create` will run again"
+            "the resource has no `read` command to detect an existing object, so `create` will \
+             run even if the object already exists"
                 .to_owned()
         })
     }

@@ -49,8 +49,9 @@ pub(super) fn find_lookalike(text: &str) -> Option<Lookalike> {
         })
     };
     let first = text.chars().next()?;
-    if let Some(name) = lookalike_space_name(first) {
-        let message = format!("found {name} before the value; indent with regular spaces only");
+    if let Some(space_character) = lookalike_space_name(first) {
+        let message =
+            format!("found {space_character} before the value; indent with regular spaces only");
         return lookalike(0, message, true);
     }
     if let Some((_, ends)) = TYPOGRAPHIC_QUOTES.iter().find(|(begin, _)| *begin == first)
@@ -88,10 +89,12 @@ fn find_after_indicator(text: &str) -> Option<Lookalike> {
     if !matches!((rest.next()?, indicator), ('-', "-") | (':', "colon")) {
         return None;
     }
-    let name = lookalike_space_name(rest.next()?)?;
+    let space_character = lookalike_space_name(rest.next()?)?;
     Some(Lookalike {
         offset: text[..indicator_offset].chars().count() + 1,
-        message: format!("found {name} after the {indicator}; replace it with a regular space"),
+        message: format!(
+            "found {space_character} after the {indicator}; replace it with a regular space"
+        ),
         breaks_layout: true,
     })
 }

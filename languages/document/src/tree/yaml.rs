@@ -80,7 +80,8 @@ const ERROR_EXPLANATIONS: [(&[&str], &str); 9] = [
     ),
     (
         &["while parsing node, found unknown anchor"],
-        "the alias (*) refers to an undefined anchor (&); quote it to use it as a string",
+        "the alias (*) refers to an undefined anchor (&); if you meant a string, put the value in \
+         quotes",
     ),
     (
         &[
@@ -258,9 +259,9 @@ impl<'a> YamlReader<'a> {
         let message = match explained {
             Some((_, explanation)) => (*explanation).to_owned(),
             None if info == TOO_MANY_BRACKETS && self.max_depth > MAX_BRACKET_DEPTH => format!(
-                "YAML supports at most {MAX_BRACKET_DEPTH} levels of brackets; to nest \
-                 parameters or metadata deeper, write the file in JSON (properties and outputs \
-                 are always limited to {} levels)",
+                "YAML supports at most {MAX_BRACKET_DEPTH} levels of nested brackets. For deeper \
+                 parameters or metadata, write the file in JSON. Properties and outputs are \
+                 limited to {} levels in both formats",
                 anneal_definition::body::MAX_DEPTH
             ),
             None if info == TOO_MANY_BRACKETS => {
@@ -275,7 +276,7 @@ impl<'a> YamlReader<'a> {
                 "found a Markdown code fence; remove this line and the closing fence".to_owned()
             }
             None if info.starts_with("unexpected character") => {
-                format!("invalid YAML: {info}; quote it to use it as a string")
+                format!("invalid YAML: {info}; if you meant a string, put the value in quotes")
             }
             None => format!("invalid YAML: {info}"),
         };

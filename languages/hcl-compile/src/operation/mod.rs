@@ -85,12 +85,11 @@ pub(crate) enum Obstacle {
 
 impl Obstacle {
     pub(crate) const EPHEMERAL: Self = Self::Transient(
-        "an ephemeral value in a file function, a provider function or a condition that is not \
-         known until apply is not supported",
+        "ephemeral values are not supported in file functions, in provider functions, or in \
+         conditions that are evaluated during the apply",
     );
     pub(crate) const WRITE_ONLY: Self = Self::Transient(
-        "a write-only attribute within a value that is computed during the apply is not \
-             supported",
+        "a value that is computed during the apply cannot contain a write-only attribute",
     );
 
     pub(crate) fn invalid(message: impl ToString) -> Self {

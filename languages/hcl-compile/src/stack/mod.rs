@@ -245,7 +245,7 @@ impl<'a> Compiler<'a> {
         for block in instances::with_dependents(self.plan, reasons.keys()) {
             let reason = reasons
                 .get(block)
-                .map_or("a dependency is deferred", String::as_str);
+                .map_or("a dependency is deferred to a later plan", String::as_str);
             if self.plan.covers(block) {
                 self.deferred.insert(block.clone(), reason.to_owned());
             }

@@ -203,8 +203,8 @@ impl<'a> Symbolic<'a> {
     }
 }
 
-fn deferred(user: &str) -> Term {
+fn deferred(expression: &str) -> Term {
     Term::blocked(Obstacle::Deferred(format!(
-        "{user} needs a value that is not known until apply"
+        "{expression} needs a value that is not known until apply"
     )))
 }

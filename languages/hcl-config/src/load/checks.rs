@@ -157,7 +157,8 @@ impl Checker<'_> {
             (false, Some(_)) => self.error(
                 span,
                 format!("provider `{local}` does not take an instance key"),
-                "No `provider` block in this module has this alias and `for_each`. Remove the key.",
+                "This module does not declare the provider with `for_each`. Remove the `[...]` \
+                 index from the provider reference.",
             ),
             _ => {}
         }
@@ -173,12 +174,12 @@ impl Checker<'_> {
             self.report(
                 Diagnostic::warning(
                     "this block and its provider use the same `for_each` expression, so removing \
-                     a key later will fail",
+                     a key also removes the provider instance needed to delete that key's \
+                     resources",
                 ),
                 own.span(),
-                "Removing a key would remove both the resources and the provider instance that is \
-                 needed to delete them. Use a separate collection for the provider, and keep each \
-                 key in it until its resources are deleted.",
+                "Give the provider its own `for_each` collection. Remove a key from this block \
+                 first, apply, and then remove the key from the provider.",
             );
         }
     }

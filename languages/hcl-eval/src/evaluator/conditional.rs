@@ -109,7 +109,10 @@ fn mismatch(then: &Type, otherwise: &Type) -> String {
          `tomap`.";
     let verb = if first == then { "is" } else { "contains" };
     match first.to_string() == second.to_string() {
-        true => format!("The true and false branches use incompatible {first} types. {advice}"),
+        true => format!(
+            "The true and false branches both use {first} values, but their elements do not \
+             match. {advice}"
+        ),
         false => format!(
             "The true branch {verb} a value of type {first}, but the false branch {verb} a value \
              of type {second}. {advice}"

@@ -184,7 +184,8 @@ pub(super) fn check_steps<'s>(
                 })?
             }
             (Type::Set(_), _) => {
-                let problem = format!("has a set attribute `{parent}`, and sets cannot be indexed");
+                let problem =
+                    format!("has an attribute `{parent}` of type set, and sets cannot be indexed");
                 return Err((problem, String::new()));
             }
             (Type::List(_), StepKind::Attr(_)) => {

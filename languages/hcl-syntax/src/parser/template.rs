@@ -117,8 +117,8 @@ impl<'a> Parser<'a> {
         match delimiter {
             Delimiter::EndOfInput => Ok(rest.is_empty()),
             Delimiter::Quote if rest.is_empty() || rest.starts_with(['\r', '\n']) => {
-                let hint = "Close the string on the same line. For several lines, use `\\n` or \
-                            a heredoc.";
+                let hint = "Close the string on the same line. For a multi-line string, use a \
+                            heredoc or newline escapes.";
                 Err(self.error(opening, opening + 1, "unterminated string", hint))
             }
             Delimiter::Quote => {

@@ -492,7 +492,8 @@ impl Providers {
             Some(Some(found)) if found.source == *source => Ok(found),
             Some(Some(found)) => {
                 let message = format!(
-                    "the provider {name:?} has the source {}; {type_name} needs {source}",
+                    "resource type {type_name} requires a provider with source {source}, but the \
+                     provider {name:?} has the source {}",
                     found.source
                 );
                 Err(folder.error(node, message))

@@ -11,7 +11,7 @@ use crate::tree::Tree;
 pub(super) fn check_select(arguments: &Value) -> Result<(), String> {
     match arguments {
         Value::List(items) if items.len() == 2 => Ok(()),
-        _ => Err("expected the arguments [index or key, list or map]".to_owned()),
+        _ => Err("expected two arguments: [index, list] or [key, map]".to_owned()),
     }
 }
 

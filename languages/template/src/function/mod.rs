@@ -107,7 +107,7 @@ const CFN_REPLACEMENTS: &[(&str, &str)] = &[
     ("Fn::If", "use the if function instead"),
     (
         "Fn::Base64",
-        "HOT needs no encoding, so pass the string directly",
+        "HOT templates do not need Base64 encoding, so pass the string directly",
     ),
     ("Fn::ResourceFacade", "use resource_facade instead"),
     (

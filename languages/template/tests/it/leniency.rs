@@ -163,7 +163,7 @@ fn questionable_parameters_get_heats_values() {
         (
             "string, default: a, hidden: 'yes'",
             json!("a"),
-            "counts as true",
+            "treating the value as true",
         ),
         (
             "string, default: a, constraints: [{allowed_pattern: x, length: {min: 1, max: null}}]",
@@ -232,7 +232,7 @@ fn and_and_or_skip_the_operands_after_a_decisive_one() {
         (
             "c: true, unused: {get_param: role}",
             true,
-            "this becomes an error if the condition is used",
+            "the template will be rejected if a resource or output uses this condition",
         ),
     ] {
         let compiled = compile_ok(&template(conditions), &[]);

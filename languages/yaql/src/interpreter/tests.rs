@@ -82,7 +82,7 @@ fn errors_include_position_in_expression() {
         ),
         (
             "random()",
-            "character 1 of the expression: random is not supported: its result is not \
+            "character 1 of the expression: random is not supported: the function's result is not \
              deterministic",
         ),
         (

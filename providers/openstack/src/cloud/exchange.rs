@@ -210,8 +210,8 @@ impl ServiceResponse {
         };
         if self.is_unproven_absence() {
             message.push_str(
-                " (the object may still exist: check the endpoint, any proxy in front of it, the \
-                 service's extensions and the user's roles)",
+                " (the object may still exist: a wrong endpoint, a proxy, a disabled API \
+                 extension or a missing role can also cause this response)",
             );
         }
         let over_quota = || {

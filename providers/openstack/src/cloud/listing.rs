@@ -221,7 +221,7 @@ impl Cloud {
             let batches = &self.pending_reads;
             let result = batches.join(collection.path, id, self.after_backoff(), send);
             result.await.unwrap_or_else(|| {
-                let message = "the batched read ended without a result";
+                let message = "the OpenStack request to read this object was interrupted";
                 Err(Failure::nothing_done(FailureClass::Transient, message))
             })
         })
@@ -479,7 +479,8 @@ impl Cloud {
                     None => {
                         return Err(malformed(
                             collection,
-                            "the link to the next page of results has a missing or repeated marker",
+                            "cannot fetch the next page of results: the pagination marker is \
+                             missing or was already used",
                         ));
                     }
                 }

@@ -43,7 +43,7 @@ impl Flow<'_> {
         let object = self.import_target(given, properties).await?;
         let object = object.ok_or_else(|| {
             Failure::refused(format!(
-                "there is no {} {given} in {} that matches the template",
+                "nothing to import: there is no {} {given} in {} that matches the template",
                 self.descriptor().type_name,
                 self.call.cloud.place
             ))
@@ -182,7 +182,12 @@ impl Flow<'_> {
             .iter()
             .filter(|(name, _)| !self.is_updatable(name));
         let conflicts: Vec<String> = conflicts
-            .map(|(name, it)| format!("`{name}` is {}, but declared as {}", it.found, it.desired))
+            .map(|(name, it)| {
+                format!(
+                    "`{name}` is {} in the cloud, but {} in the template",
+                    it.found, it.desired
+                )
+            })
             .collect();
         if conflicts.is_empty() {
             return Ok(());

@@ -131,9 +131,9 @@ pub(super) fn confirm_absence(
     if stored.is_some_and(|stored| stored.has_new_credentials()) {
         return Ok(ReadOutcome::Inconclusive(Failure::cannot_tell(
             "`read` found no object, but may have lost access: the namespace's Unix user, its \
-             environment or a secret has changed since the object was created. Restore the \
-             namespace's access. If the object is really gone, run `anneal resource mark` to \
-             recreate it, or `anneal resource resolve --absent` to finish deleting it",
+             environment or a secret has changed since the object was created. If the object \
+             still exists, undo that change. Otherwise, have it recreated with `anneal resource \
+             mark`, or confirm its deletion with `anneal resource resolve --absent`",
         )));
     }
     Ok(ReadOutcome::Absent)

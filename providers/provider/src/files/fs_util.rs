@@ -102,7 +102,7 @@ fn normalize(path: &str, whole: &Path) -> Result<PathBuf, Failure> {
         }
     }
     if plain.file_name().is_none() {
-        return Err(refused(&"does not end in a file name"));
+        return Err(refused(&"the path does not end in a file name"));
     }
     Ok(plain)
 }
@@ -194,11 +194,15 @@ pub(super) fn is_not_found(error: &io::Error) -> bool {
 
 /// Returns the conflict result for a path that is already in use.
 pub(super) fn conflict(path: &Path, owner: &TagOwner, hint: &str) -> Applied {
-    let ownership = match owner {
-        TagOwner::Other(instance) => format!("belongs to another instance ({instance})"),
-        TagOwner::Ours | TagOwner::Untagged => "does not belong to this resource".to_owned(),
+    let shown = path.display();
+    let message = match owner {
+        TagOwner::Other(instance) => {
+            format!("{shown} already exists and belongs to another instance ({instance}){hint}")
+        }
+        TagOwner::Ours | TagOwner::Untagged => {
+            format!("{shown} already exists and does not belong to this resource{hint}")
+        }
     };
-    let message = format!("{} already exists and {ownership}{hint}", path.display());
     Applied::Conflict {
         physical_id: as_id(path),
         message,

@@ -51,9 +51,8 @@ impl<T: FsObject> Default for NamedProvider<T> {
         let path = PropertySchema::new(
             "path",
             &[Kind::String],
-            "The path on the engine's host. A relative path starts at the engine's working \
-             directory. Each host records that directory on first use and keeps it across \
-             restarts.",
+            "The path on the engine's host. A relative path is resolved against the engine's \
+             original working directory, even if the engine later restarts in another directory.",
         )
         .required()
         .on_change(OnChange::Replace);
@@ -439,7 +438,11 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
             install_object(ctx, &mut wanted, false)?;
         }
         None => {
-            let message = format!("{} is no longer a {}", path.display(), T::NOUN);
+            let message = format!(
+                "cannot update {}: the path is no longer a {}",
+                path.display(),
+                T::NOUN
+            );
             return Err(Failure::refused(message));
         }
     }
@@ -544,8 +547,13 @@ fn delete<T: FsObject>(
     let existed = T::remove(ctx, path, known)?;
     OwnershipTags::new(ctx).remove(path);
     clear_record(ctx);
-    sync_parent(path)
-        .map_err(|error| error_with_unknown_outcome("cannot sync the deletion of", path, &error))?;
+    sync_parent(path).map_err(|error| {
+        error_with_unknown_outcome(
+            "cannot fsync the parent directory after deleting",
+            path,
+            &error,
+        )
+    })?;
     Ok(if existed {
         Applied::Deleted
     } else {

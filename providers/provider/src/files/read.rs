@@ -26,7 +26,7 @@ pub(super) fn owned<T: FsObject>(
         None => return Ok(Observed::absent()),
         Some(TagOwner::Other(instance)) => {
             return absent_because(format!(
-                "the existing {} belongs to instance {instance}",
+                "the existing {} belongs to another resource (instance {instance})",
                 T::NOUN
             ));
         }

@@ -33,8 +33,8 @@ impl Default for DelayProvider {
         };
         let mut schema = TypeSchema::new(
             "OS::Heat::Delay",
-            "Adds a delay between this resource's dependencies and its dependents. On \
-             deletion, the order is reversed.",
+            "Waits for a given time when it is created or deleted, to add a delay between other \
+             resources.",
         );
         schema.properties = vec![
             seconds("min_wait", "The minimum delay, in seconds.").default(0),

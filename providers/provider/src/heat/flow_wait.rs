@@ -85,31 +85,33 @@ impl Default for WaitProvider {
             property(
                 "default",
                 Kind::Any,
-                "The result if an optional signal times out.",
+                "The value of the `result` attribute if `optional` is true and no signal arrives \
+                 in time.",
             ),
             property(
                 "after",
                 Kind::Any,
-                "A value that must be available before the wait starts. Changing the value \
-                 restarts the wait.",
+                "A reference to another resource's attribute. Waiting starts once that attribute \
+                 has a value. Changing the value restarts the wait.",
             ),
             number(
                 "cursor",
-                "Skips signals that an earlier resource has already consumed. Set this to that \
-                 resource's `cursor` attribute.",
+                "The `cursor` attribute of an earlier wait resource. Signals that the earlier \
+                 resource consumed are skipped.",
             ),
         ];
         schema.attributes = vec![
             AttributeSchema::new(
                 "result",
                 Kind::Any,
-                "The payload of the received signal. Returns the `default` property if an \
-                 optional signal times out, and the `after` property if `signal` is not set.",
+                "The payload of the received signal. After a timeout with `optional` set, this is \
+                 the value of `default`. Without `signal`, this is the value of `after`.",
             ),
             AttributeSchema::new(
                 "cursor",
                 Kind::Integer,
-                "The position of the last consumed signal.",
+                "Identifies the last signal that this resource consumed. Pass it as the `cursor` \
+                 of a later wait resource to receive only newer signals.",
             ),
         ];
         schema.stateful = false;

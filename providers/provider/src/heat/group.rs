@@ -52,8 +52,8 @@ fn refs_map() -> AttributeSchema {
 }
 
 fn per_member_attribute(name: &str) -> AttributeSchema {
-    let description = "A map from each member's name to one of its attributes. Append the \
-                       attribute's name to the `get_attr` arguments.";
+    let description = "The value of one attribute for every group member, keyed by member name. \
+                       Pass the name of that attribute as the third `get_attr` argument.";
     attribute(name, Kind::Map, description)
 }
 
@@ -94,8 +94,8 @@ fn resource_group() -> TypeSchema {
     let mode = PropertySchema::new(
         "removal_policies_mode",
         &[Kind::String],
-        "Whether `removal_policies` extends (`append`) or replaces (`update`) the list of \
-         members removed so far.",
+        "How changes to `removal_policies` apply. With `append`, previously removed member names \
+         stay excluded. With `update`, only the names listed now are excluded.",
     );
     schema.properties = vec![
         member("resource_def", type_name),
@@ -253,8 +253,8 @@ fn launched_group(name: &str, description: &str, own: Vec<PropertySchema>) -> Ty
         PropertySchema::new(
             "AvailabilityZones",
             &[Kind::List],
-            "The group's availability zones. They do not affect placement, but changing them \
-             replaces the group.",
+            "Accepted for CloudFormation compatibility and not used to place servers. Changing \
+             the list recreates the group.",
         )
         .required()
         .on_change(OnChange::Replace),

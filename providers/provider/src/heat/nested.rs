@@ -48,13 +48,13 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "known",
                 &[Kind::Any],
-                "The latest values of the inputs used to generate the nested resources, such as \
-                 a group's `count`.",
+                "The current values of the properties that determine which nested resources \
+                 exist, such as a group's `count`.",
             ),
             PropertySchema::new(
                 "used",
                 &[Kind::Any],
-                "The input values from which the existing nested resources were generated.",
+                "The values that `known` had when Anneal last generated the nested resources.",
             ),
             PropertySchema::new(
                 "refused",
@@ -70,7 +70,8 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "round",
                 &[Kind::String],
-                "The ID of the rolling update. The `pause` delay applies once for each ID.",
+                "Identifies the rolling update, so that the `pause` delay is not repeated within \
+                 the same update.",
             ),
         ];
         schema.any_attribute = true;

@@ -63,11 +63,11 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
         Some(_) => None,
         None if spec.finder().is_some() => Some(
             "`find` filters by {instance} or {key}. These values differ between Anneal clusters, \
-             so objects created by the previous cluster cannot be found",
+             so objects created by the lost cluster cannot be found",
         ),
         None if spec.idempotency_header.is_some() => Some(
-            "the resource has no `find` request to detect an existing object, and its \
-             idempotency key differs from the key that the previous Anneal cluster sent",
+            "the resource has no `find` request to detect an existing object, and `create` may \
+             add a duplicate because the lost cluster used a different idempotency key",
         ),
         None => Some("the resource has no `find` request to detect an existing object"),
     }

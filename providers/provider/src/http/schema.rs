@@ -48,11 +48,10 @@ pub(super) fn schema() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "Anneal::Http",
         "An object managed through a REST API. Without `create`, the resource is read-only. \
-         Changing `url` replaces the object, as does changing `body` or `create` when \
-         `update` is not set. If `create` uses PUT, the URL is read first and an existing \
-         object is a conflict. The placeholders {id}, {key} (the idempotency key), \
-         {instance} and {token} can be used in paths and headers, and as an entire string \
-         value in a body.",
+         Changing `url` replaces the object. Without `update`, changing `body` or `create` also \
+         replaces it. Before creating with PUT, Anneal reads the URL and reports a conflict if an \
+         object already exists. The placeholders {id}, {key} (the idempotency key), {instance} \
+         and {token} can be used in paths and headers, and as an entire string value in a body.",
     );
     schema.properties = vec![
         text("url", "The base URL for all request paths.")
@@ -97,9 +96,10 @@ pub(super) fn schema() -> TypeSchema {
         action(
             "find",
             "The request that finds the object after an interrupted create. The method defaults \
-             to GET. Send {instance} or {key} in `create` and search for that value here. \
-             Otherwise, a match counts only if it did not exist before the create. Without `find` \
-             or `idempotency_header`, an operator must resolve an interrupted create.",
+             to GET. To identify the object, include {instance} or {key} in both `create` and \
+             `find`. Without either placeholder, Anneal ignores objects that existed before the \
+             create. Without `find` or `idempotency_header`, an operator must resolve an \
+             interrupted create.",
             Some(items),
         ),
         text("id", "A JSON pointer to the id in the response.").default(DEFAULT_ID),

@@ -185,7 +185,7 @@ impl Drop for Restore {
         {
             // Abort, because this thread would return to its pool and run other work as the wrong
             // user.
-            eprintln!("cannot restore the credentials of a thread: {error}");
+            eprintln!("aborting: cannot switch back to Anneal's own Unix user: {error}");
             std::process::abort();
         }
     }
@@ -227,7 +227,7 @@ fn resolve(given: &str, passwd: &str) -> Result<(u32, u32), String> {
 fn check_unprivileged(user: (u32, u32), member: (u32, u32)) -> Result<(), &'static str> {
     if [0, member.0].contains(&user.0) || [0, member.1].contains(&user.1) {
         return Err(
-            "for isolation, the user must not share a UID or GID with root or with the Anneal \
+            "the namespace's Unix user must not share a UID or GID with root or with the Anneal \
              process; choose another user with `anneal namespace set --user`",
         );
     }

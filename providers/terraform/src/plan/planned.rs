@@ -102,7 +102,11 @@ impl Violations<'_> {
         let left_open = schema.computed && (config.is_null() || schema.is_read_only());
         if schema.write_only {
             if !planned.is_null() {
-                self.report(at, "a value was planned for a write-only attribute");
+                self.report(
+                    at,
+                    "the provider planned a value for a write-only attribute, which must be null \
+                     in a plan",
+                );
             }
             return;
         }
@@ -127,7 +131,7 @@ impl Violations<'_> {
         );
         self.report(
             at,
-            &format!("planned {planned}, but the configuration has {config}"),
+            &format!("the provider planned {planned}, but the configuration has {config}"),
         );
     }
 
@@ -191,7 +195,10 @@ impl Violations<'_> {
         if planned != wanted {
             self.report(
                 at,
-                &format!("planned {planned} element(s), but the configuration has {wanted}"),
+                &format!(
+                    "the provider planned {planned} element(s), but the configuration has \
+                     {wanted}"
+                ),
             );
         }
         planned == wanted

@@ -121,8 +121,8 @@ fn kind_of_6(attribute: &v6::Attribute) -> Result<AttributeKind, Malformed> {
     let nesting = match nesting(object.nesting)? {
         Nesting::Group => {
             return Err(Malformed::new(
-                "the provider's schema gives an attribute the nesting mode GROUP, which only \
-                 blocks support",
+                "the provider's schema gives an attribute the nesting mode GROUP, which is valid \
+                 only for blocks",
             ));
         }
         nesting => nesting,

@@ -128,7 +128,8 @@ async fn supervise(arguments: &[OsString]) -> io::Result<()> {
         }
         if Instant::now() >= deadline {
             let message = format!(
-                "another process holds {} but does not accept connections",
+                "cannot reach the plugin supervisor: a process holds its lock file {} but does \
+                 not accept connections",
                 place.lock().display()
             );
             return Err(io::Error::other(message));

@@ -178,7 +178,7 @@ impl<'a> Reader<'a> {
     fn dynamic(&mut self) -> Result<Value, Malformed> {
         if self.array_length()? != 2 {
             return Err(Malformed::new(
-                "expected a dynamic value encoded as a pair of type and value",
+                "expected a [type, value] pair for a dynamically typed attribute",
             ));
         }
         let of = Type::from_json(self.bytes("a type")?)?;

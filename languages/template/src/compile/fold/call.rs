@@ -469,12 +469,14 @@ impl<'t> Folder<'_, 't, '_> {
                 continue;
             };
             if schema.at(inside).is_some_and(|schema| schema.as_written) {
-                let subject = match hidden {
-                    true => "YAML reads unquoted text as a non-string value".to_owned(),
+                let yaml_conversion = match hidden {
+                    true => {
+                        "YAML converts an unquoted value to a type other than string".to_owned()
+                    }
                     false => misread.describe(),
                 };
                 let message = format!(
-                    "{subject} in the parameter {name:?}, but this property needs the \
+                    "{yaml_conversion} in the parameter {name:?}, but this property needs the \
                      literal text: quote the parameter value"
                 );
                 return Err(self.error(entry.value, message));

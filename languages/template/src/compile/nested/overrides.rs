@@ -72,9 +72,9 @@ impl ResourceCompiler<'_, '_> {
             };
             if let Some(function) = own.as_object()?.values().find_map(function_in) {
                 let message = format!(
-                    "group member {} uses the function {function}, but only literal values are \
-                     allowed when you update the group's stack directly; change the parent \
-                     template instead",
+                    "group member {} uses the function {function}, but an update of the group's \
+                     nested stack accepts only literal values; change the parent template \
+                     instead",
                     member.name
                 );
                 self.report_error(composite, "", message);

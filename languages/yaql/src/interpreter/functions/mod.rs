@@ -86,9 +86,9 @@ const fn unsupported(
     }
 }
 
-const NONDETERMINISTIC: &str = "its result is not deterministic";
+const NONDETERMINISTIC: &str = "the function's result is not deterministic";
 const NO_DATETIME: &str = "date and time values are not implemented";
-const INFINITE: &str = "it produces an infinite sequence";
+const INFINITE: &str = "the function produces an infinite sequence";
 
 const TABLE: &[Builtin] = &[
     // Control flow and type checks.

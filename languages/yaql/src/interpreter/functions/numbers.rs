@@ -199,7 +199,7 @@ pub(super) fn round(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         .ok()
         .filter(|digits| digits.abs() < 300);
     let Some(digits) = digits else {
-        return Err("the number of digits must be between -299 and 299".into());
+        return Err("the rounding precision must be between -299 and 299".into());
     };
     match call.value(0)? {
         Item::Int(number) if digits >= 0 => Ok(Item::Int(number)),

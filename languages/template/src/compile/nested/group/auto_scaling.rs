@@ -71,8 +71,9 @@ impl MemberNumbers {
             self.next += 1;
         }
         if !allows_gaps && self.has_gaps() {
-            let message = "removing a group's unhealthy members before its healthy members \
-                 requires a cluster upgrade; run `anneal cluster upgrade`, then try again";
+            let message = "shrinking this group would remove its unhealthy members first, which \
+                           requires a cluster upgrade; run `anneal cluster upgrade`, then try \
+                           again";
             return Err(("", message.into()));
         }
         Ok(())

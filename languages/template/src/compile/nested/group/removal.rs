@@ -90,14 +90,14 @@ pub(super) fn apply(
     removals.choose_members(count, &unmatched);
     for entry in &unmatched {
         let effect = match removals.removed.contains(entry) {
-            true => "new members of the group will skip this name",
+            true => "this name will not be given to new group members",
             false => {
                 "identify the member to remove by its name or by its value in the group's \
                  `refs_map` attribute"
             }
         };
         removals.warnings.push(format!(
-            "{} matches no member of {} and removes nothing; {effect}",
+            "{} matches no member of {}, so no group member is removed; {effect}",
             label(entry),
             before.path
         ));
@@ -124,9 +124,9 @@ impl Removals {
         };
         if references.listed.contains(entry) && !self.removed.contains(member) {
             self.warnings.push(format!(
-                "{label} is ignored because it matched no member when it was added to \
-                 `removal_policies`. It now matches member {member}; to remove that member, add \
-                 \"{member}\" to `resource_list`"
+                "{label} does not remove member {member}, because `removal_policies` entries are \
+                 matched only when they are first added; to remove that member, add \"{member}\" \
+                 to `resource_list`"
             ));
         } else {
             self.remove_by_reference(entry, member);
