@@ -80,8 +80,7 @@ const ERROR_EXPLANATIONS: [(&[&str], &str); 9] = [
     ),
     (
         &["while parsing node, found unknown anchor"],
-        "the alias (*) refers to an undefined anchor (&); if you meant a string, put the value in \
-         quotes",
+        "the alias (*) refers to an undefined anchor (&); if the value is a string, quote it",
     ),
     (
         &[
@@ -276,7 +275,7 @@ impl<'a> YamlReader<'a> {
                 "found a Markdown code fence; remove this line and the closing fence".to_owned()
             }
             None if info.starts_with("unexpected character") => {
-                format!("invalid YAML: {info}; if you meant a string, put the value in quotes")
+                format!("invalid YAML: {info}; if the value is a string, quote it")
             }
             None => format!("invalid YAML: {info}"),
         };
