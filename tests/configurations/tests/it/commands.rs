@@ -264,7 +264,7 @@ fn yes_covers_deferred_creations_but_no_deferred_deletion() {
     project.apply();
     project.assert_no_changes();
     let line = "apply --yes -replace=terraform_data.source";
-    assert_fails(&project, line, "which --yes does not approve");
+    assert_fails(&project, line, "--yes does not approve the remaining");
     let actions = project.actions(&[]);
     assert_eq!(actions.len(), 2, "{actions:?}");
     project.apply();
