@@ -102,10 +102,7 @@ impl Backups {
                 directory,
             }),
             Err(TryLockError::WouldBlock) => Err(Error::refused(
-                format!(
-                    "another stack migration is using the backup directory {}",
-                    path.display()
-                ),
+                format!("another move is using {}", path.display()),
                 "wait until the other `anneal heat` command has finished",
             )),
             Err(TryLockError::Error(error)) => Err(unusable(path, &error)),
@@ -141,9 +138,7 @@ impl Backups {
             let state = export.shift_remove(STATE_FIELD).unwrap_or_default();
             let state: MoveState = serde_json::from_value(state)?;
             if state.version != FORMAT_VERSION {
-                return Err(io::Error::other(
-                    "the file was written by a newer release of Anneal",
-                ));
+                return Err(io::Error::other("a newer release wrote the file"));
             }
             let export = export.into();
             Ok(Backup { export, state })
@@ -182,7 +177,6 @@ impl Backups {
 fn unusable(path: &Path, error: &io::Error) -> Error {
     Error::refused(
         format!("cannot use {}: {error}", path.display()),
-        "moving a stack requires a private, writable directory for its backup; choose a directory \
-         with --backup-dir",
+        "a move needs a private, writable directory; see --backup-dir",
     )
 }

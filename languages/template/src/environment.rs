@@ -27,7 +27,7 @@ const SECTIONS: &[&str] = &[
 const IGNORED_SECTIONS: &[(&str, &str)] = &[
     (
         "encrypted_param_names",
-        "Anneal encrypts all stored data if an encryption key is configured",
+        "members with an encryption key encrypt all stored data",
     ),
     (
         "event_sinks",

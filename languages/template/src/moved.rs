@@ -34,16 +34,10 @@ pub(crate) fn moved<'t>(
             continue;
         };
         if declared.contains(old) {
-            let message = format!(
-                "{old} is still declared under `resources`, so this `moved` \
-                 entry is ignored"
-            );
+            let message = format!("{old} is still declared, so it is not moved");
             reporter.warning(entry.key, path, message);
         } else if let Some(other) = taken.insert(new, old) {
-            let message = format!(
-                "{other} is already moved to {new}; two resources cannot be \
-                 moved to the same name"
-            );
+            let message = format!("{other} is already moved to {new}");
             reporter.error(entry.value, path, message);
         } else {
             written.insert(old, (new, entry));

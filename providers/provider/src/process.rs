@@ -107,8 +107,7 @@ fn schema() -> TypeSchema {
         PropertySchema::new(
             "restart",
             &[Kind::String],
-            "The restart policy, which determines whether the process is restarted after it \
-             exits.",
+            "When the supervisor restarts the process after it exits.",
         )
         .words(&["never", "on_failure", "always"])
         .default("never"),

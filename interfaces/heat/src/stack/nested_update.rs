@@ -49,9 +49,7 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
             change
         }
         None if !parameters.is_empty() => {
-            return Err(unsupported(
-                "Cannot set parameters on a nested stack that represents a resource group",
-            ));
+            return Err(unsupported("The nested stack of a group has no parameters"));
         }
         None => {
             let current = group_template(&call.load_details(stack.clone()).await?.members);
@@ -104,8 +102,7 @@ fn take_parameters(body: &mut JsonObject, files: &[Text]) -> Result<JsonObject, 
                 Value::Object(values) if name == "parameters" => parameters.extend(values),
                 section if is_empty(&section) => {}
                 _ => {
-                    let reason =
-                        format!("A nested stack cannot set the environment section {name:?}");
+                    let reason = format!("A nested stack shares the root stack's {name:?}");
                     return Err(unsupported(&reason));
                 }
             }
@@ -135,8 +132,7 @@ fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     };
     files.iter().find(differs).map_or(Ok(()), |file| {
         let name = &file.name;
-        let reason =
-            format!("File {name:?} belongs to the root stack; update the root stack to change it");
+        let reason = format!("A nested stack cannot change the root stack's file {name:?}");
         Err(unsupported(&reason))
     })
 }
@@ -170,8 +166,7 @@ fn changed_members(current: &Value, wanted: &Value) -> Result<JsonObject, ApiErr
         }
         if json!(change).to_string().contains(MASK) {
             return Err(ApiError::bad_request(format!(
-                "resources.{name}: a changed value contains {MASK}, the placeholder for a hidden \
-                 value; specify the actual value"
+                "resources.{name}: a changed value contains {MASK}; replace the mask with the secret"
             )));
         }
         if !change.is_empty() {

@@ -163,8 +163,7 @@ pub(crate) fn take_environments(
     let find = |name: &String| {
         let file = by_name.get(name).copied().cloned();
         file.ok_or_else(|| {
-            let text =
-                format!("environment_files: {name} was not found in the request's `files` map");
+            let text = format!("environment_files: {name} was not found in files");
             ApiError::bad_request(text)
         })
     };

@@ -171,12 +171,9 @@ impl<'a> Symbolic<'a> {
         let (time, random) = (self.effects.time, self.random_bytes(site, call));
         Ok(match name {
             "bcrypt" if call.expand_last => {
-                let error = Diagnostic::error(
-                    "`bcrypt` does not support expanding a list into \
-                     arguments with `...`",
-                );
+                let error = Diagnostic::error("`bcrypt` with `...` cannot be applied");
                 return Err(error
-                    .with_detail("Pass each argument separately, as in `bcrypt(var.password, 10)`.")
+                    .with_detail("Pass the arguments one by one.")
                     .at(&call.name.span)
                     .into());
             }
@@ -203,8 +200,8 @@ impl<'a> Symbolic<'a> {
     }
 }
 
-fn deferred(expression: &str) -> Term {
+fn deferred(user: &str) -> Term {
     Term::blocked(Obstacle::Deferred(format!(
-        "{expression} needs a value that is not known until apply"
+        "{user} needs a value that is not known until apply"
     )))
 }

@@ -62,11 +62,7 @@ impl Decoder {
         let mut blocks = content.blocks_of(kind);
         let first = blocks.next()?;
         for block in blocks {
-            let detail = format!(
-                "Only one block of this type is allowed. The first \
-                 block is at {}.",
-                first.span
-            );
+            let detail = format!("Only one is allowed, and the first is at {}.", first.span);
             self.error(&block.span, format!("duplicate `{kind}` block"), detail);
         }
         Some(first)
@@ -104,8 +100,7 @@ impl Decoder {
         let used: Vec<_> = [count, for_each, enabled].into_iter().flatten().collect();
         if let [first, second, ..] = used[..] {
             let summary = format!("`{}` and `{}` cannot be combined", first.name, second.name);
-            let detail = "Both arguments control how many instances are created. Remove one of \
-                 them.";
+            let detail = "Each of them determines the instances of the block. Remove one.";
             self.error(&first.name.span, summary, detail);
         }
         match (count, for_each, enabled) {
@@ -129,9 +124,9 @@ impl Decoder {
         if condition.traversals().is_empty() {
             self.error(
                 condition.span(),
-                "`condition` must refer to at least one object in the configuration",
-                "A constant condition always has the same result. Refer to the variable, resource \
-                 or other object that you want to check.",
+                "the condition refers to nothing",
+                "A condition without references checks nothing. Refer to a variable, a resource \
+                 or another object.",
             );
             return None;
         }

@@ -24,11 +24,7 @@ impl Decoder {
             }
             if matches!(kind, "moved" | "import" | "removed" | "check") {
                 let summary = format!("`{kind}` blocks are not allowed in override files");
-                self.error(
-                    &block.span,
-                    summary,
-                    "Move the block to a file that is not an override file, such as main.tf.",
-                );
+                self.error(&block.span, summary, "Move the block to a normal file.");
                 continue;
             }
             let identity = identity(block);
@@ -48,9 +44,8 @@ impl Decoder {
     pub(super) fn missing_base(&mut self, span: &Span, identity: &str) {
         self.error(
             span,
-            format!("cannot override `{identity}`: the module has no such declaration"),
-            "An override file can change only blocks and values that are already declared in one \
-             of the module's non-override files.",
+            format!("nothing to override for `{identity}`"),
+            "An override file can change only declarations of the module's normal files.",
         );
     }
 
@@ -93,11 +88,7 @@ impl Decoder {
 
     fn cannot_override(&mut self, span: &Span, name: &str) {
         let summary = format!("`{name}` cannot be overridden");
-        self.error(
-            span,
-            summary,
-            "Make this change in the original block, not in the override file.",
-        );
+        self.error(span, summary, "Change the original block instead.");
     }
 }
 

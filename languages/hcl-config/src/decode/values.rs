@@ -80,7 +80,7 @@ impl Decoder {
                 self.error(
                     validation.condition.span(),
                     format!("the condition does not refer to `var.{name}`"),
-                    "The condition of a `validation` block must use the variable being validated.",
+                    "A validation must test the variable that contains the validation.",
                 );
             }
         }
@@ -90,7 +90,7 @@ impl Decoder {
         let message = self.text(content, "deprecated")?;
         if message.trim().is_empty() {
             let span = content.expr("deprecated")?.span();
-            let detail = "Set `deprecated` to a message that explains what to use instead.";
+            let detail = "Tell the users of the module how to migrate.";
             self.error(span, "`deprecated` must not be empty", detail);
         }
         Some(message)

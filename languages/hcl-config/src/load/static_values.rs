@@ -66,10 +66,8 @@ impl<'a> StaticValues<'a> {
         let value = self.evaluate(expr, usage)?;
         let error = match convert(&value, &Type::String) {
             _ if value.contains_marks() => {
-                Diagnostic::error(format!("{usage} cannot be sensitive or ephemeral")).with_detail(
-                    "The value would be exposed in messages and in the list of \
-                         installed modules.",
-                )
+                Diagnostic::error(format!("{usage} cannot be sensitive or ephemeral"))
+                    .with_detail("The value appears in messages and in the module manifest.")
             }
             Ok(value) if value.is_known() => return Ok(value.as_str().map(str::to_owned)),
             Ok(_) => {
@@ -88,9 +86,7 @@ impl<'a> StaticValues<'a> {
                     "Variable `{name}` has no value. Set one with -var, -var-file or TF_VAR_{name}."
                 )
             }
-            None => "The value is needed before planning, when the results of functions \
-                 such as `timestamp` and `uuid` are not known yet."
-                .to_owned(),
+            None => "Functions such as `timestamp` and `uuid` have no value yet.".to_owned(),
         }
     }
 

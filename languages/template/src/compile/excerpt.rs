@@ -63,9 +63,7 @@ impl<'x> ExcerptResources<'x> {
             context.start(&shared, &mut keys);
             resources.context = Some(context);
         } else if context.is_partial() {
-            let source = compiler.source;
-            let message = "the changed resources cannot be compiled separately from the rest of \
-                           the template";
+            let (source, message) = (compiler.source, "the template must be compiled as a whole");
             (compiler.collector).error(source, Position::default(), String::new(), message);
             return None;
         }

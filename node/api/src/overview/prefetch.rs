@@ -42,8 +42,7 @@ impl OverviewCache {
                     }
                 });
                 if let Err(error) = task.await {
-                    anneal_telemetry::warn!(%stack, %error, "failed to precompute a stack's \
-                         overview graph");
+                    anneal_telemetry::warn!(%stack, %error, "failed to prefetch the overview layout");
                 }
             }
             changed = loop {

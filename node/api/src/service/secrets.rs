@@ -176,20 +176,15 @@ fn secret_key(namespace_name: &str, name: &str) -> Result<RecordKey, Status> {
 
 fn check_value(value: &str) -> Result<(), Status> {
     let problem = if value.is_empty() {
-        "the secret's value is empty: to remove a secret, run `anneal secret delete`".to_owned()
+        "is empty: to remove a secret, run `anneal secret delete`".to_owned()
     } else if value.len() > MAX_VALUE_BYTES {
-        format!(
-            "the secret's value exceeds the limit of {} KiB",
-            MAX_VALUE_BYTES / 1024
-        )
+        format!("exceeds the limit of {} KiB", MAX_VALUE_BYTES / 1024)
     } else if value.contains('\0') {
-        "the secret's value contains a NUL byte: save text as UTF-8, and encode binary data as \
-         base64"
-            .to_owned()
+        "contains a NUL byte: save text as UTF-8, and encode binary data as base64".to_owned()
     } else {
         return Ok(());
     };
-    Err(invalid_argument(problem))
+    Err(invalid_argument(format!("the secret's value {problem}")))
 }
 
 fn check_capacity(state: &StateMachine, key: &RecordKey, value: &str) -> Result<(), Status> {

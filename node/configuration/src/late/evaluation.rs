@@ -46,9 +46,8 @@ pub(super) struct EvaluationError {
 impl EvaluationError {
     pub(super) fn undeclared() -> Self {
         Self {
-            message: "this resource needs ephemeral or write-only values from a block that the \
-                 configuration no longer declares; restore the block and run `anneal apply` \
-                 again"
+            message: "the configuration no longer declares the block that supplies the ephemeral \
+                      or write-only values; restore the block and run `anneal apply` again"
                 .to_owned(),
             is_permanent: true,
         }
@@ -57,8 +56,7 @@ impl EvaluationError {
     fn transient(reason: impl std::fmt::Display) -> Self {
         Self {
             message: format!(
-                "cannot evaluate ephemeral values, write-only arguments or short-lived \
-                 credentials: {reason}"
+                "cannot evaluate the ephemeral, write-only or expiring values: {reason}"
             ),
             is_permanent: false,
         }

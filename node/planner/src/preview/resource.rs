@@ -94,17 +94,13 @@ impl Planner<'_> {
         }
         if external_id.is_some() {
             return Ok(PlannedChange {
-                reason: "the resource has an external_id, so its object is read but never \
-                    modified"
-                    .to_owned(),
+                reason: "the external object is only read".to_owned(),
                 attributes: Some(Values::new()),
                 ..PlannedChange::new("update")
             });
         }
         if config.moves || self.changes_location(type_name, &applied_body, &definition.body) {
-            let because = "the provider configuration now targets a different location, such as \
-                 another region or account"
-                .to_owned();
+            let because = "the provider configuration now targets a different location".to_owned();
             return Ok(PlannedChange {
                 reason: because,
                 ..self.plan_replace(definition)
@@ -353,10 +349,7 @@ impl Planner<'_> {
             reason: match (is_being_deleted, stands_for(&definition.body)) {
                 (true, _) => "the existing object is being deleted".to_owned(),
                 (false, Some(id)) => {
-                    format!(
-                        "this resource references the external object {id}, which Anneal reads \
-                         but never modifies"
-                    )
+                    format!("references the external object {id}, which is only read")
                 }
                 (false, None) => String::new(),
             },

@@ -36,9 +36,7 @@ impl Planner<'_> {
         }
         if matches!(change.action, "unchanged" | "update") && self.may_cascade(definition) {
             change.note_possible_replacement(
-                "this resource cannot be updated in place, and references an object that is \
-                 replaced"
-                    .to_owned(),
+                "cannot be updated in place, and references an object that is replaced".to_owned(),
             );
         }
         Ok(())

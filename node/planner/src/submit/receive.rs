@@ -170,7 +170,7 @@ fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<
         "a letter"
     };
     Err(SubmitError::Argument(format!(
-        "invalid {subject} `{shown}`: the name must start with {first}, contain only letters, \
+        "invalid {subject} `{shown}`: it must start with {first}, contain only letters, \
          digits, `_`, `.` or `-`, and have at most {NAME_LIMIT} characters"
     )))
 }
@@ -190,11 +190,10 @@ fn check_verb_fields(header: &v1::SubmitHeader, has_documents: bool) -> Result<(
         || header.options.is_some_and(|it| it != Default::default());
     let message = match header.verb() {
         v1::Verb::Delete | v1::Verb::Rollback if has_inputs => {
-            "a request to delete or roll back a stack must not include a template, parameters, \
-             imports or options"
+            "deleting or rolling back a stack takes no template, parameters, imports or options"
         }
         v1::Verb::Delete if !header.replace.is_empty() => {
-            "a request to delete a stack cannot also replace resources: remove the `replace` option"
+            "resources cannot be replaced while their stack is deleted"
         }
         verb if verb != v1::Verb::Rollback && header.to_revision.is_some() => {
             "`to_revision` applies only to a rollback"
@@ -334,8 +333,8 @@ impl SubmissionReceiver {
                 Ok(())
             }
             _ => Err(SubmitError::Argument(
-                "unexpected message in the upload: a submission must consist of one header, the \
-                 documents, and an end marker"
+                "unexpected chunk: a submission must consist of one header, the documents, \
+                 and an end marker"
                     .to_owned(),
             )),
         }
@@ -351,8 +350,7 @@ impl SubmissionReceiver {
         });
         let Some(text) = text else {
             return Err(SubmitError::Argument(format!(
-                "the upload of `{}` is out of order: the data at offset {} does not continue the \
-                 previous data",
+                "the chunk of `{}` at offset {} does not continue the previous chunk",
                 part.name, part.offset
             )));
         };
@@ -447,8 +445,7 @@ impl SubmissionReceiver {
             match text.kind {
                 Kind::Template | Kind::Unspecified => document = Some(text.into_file()),
                 Kind::PlanRecord | Kind::TerraformState => {
-                    let message = "a saved plan or a state file can only be submitted with a \
-                        Terraform configuration: set `configuration` in the request header";
+                    let message = "a plan record or a state file requires `configuration`";
                     return Err(SubmitError::Argument(message.to_owned()));
                 }
                 Kind::Export => {

@@ -346,8 +346,7 @@ impl Submitter {
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::Problem>, SubmitError> {
         if received.header.configuration.is_some() {
-            let message = "the cluster can validate only templates: to check a Terraform \
-                configuration, run `anneal plan`";
+            let message = "members do not validate Terraform configurations: request a preview";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let received = Arc::new(received);
@@ -592,7 +591,7 @@ fn to_submit_outcome(committed: Committed) -> Result<SubmitOutcome, SubmitError>
         }),
         Outcome::Rejected(rejection) => Err(rejection.into()),
         other => Err(SubmitError::Internal(format!(
-            "internal error: unexpected outcome for a stack change: {other:?}"
+            "unexpected outcome for a stack change: {other:?}"
         ))),
     }
 }

@@ -179,10 +179,7 @@ impl Assigner {
                 ..
             }) => outcomes,
             Ok(Committed { outcome, .. }) => {
-                anneal_telemetry::error!(
-                    ?outcome,
-                    "internal error: unexpected result when assigning actions"
-                );
+                anneal_telemetry::error!(?outcome, "unexpected outcome for an assignment proposal");
                 Vec::new()
             }
             Err(error) => {

@@ -78,9 +78,7 @@ pub(super) fn last_action(last: &LastAction) -> proto::LastAction {
 pub(super) fn read_last_action(last: proto::LastAction) -> Result<LastAction, DecodeError> {
     let action = read_action(last.action)?;
     Ok(LastAction {
-        action: action.ok_or(DecodeError::Missing(
-            "the `action` field of a stack's last operation is missing",
-        ))?,
+        action: action.ok_or(DecodeError::Missing("the action of a stack"))?,
         since: last.since,
         result: read_action_result(last.end)?,
         wall_ms: last.wall_ms,

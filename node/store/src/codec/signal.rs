@@ -33,9 +33,7 @@ fn read_optional_hook(value: i32) -> Result<Option<Hook>, DecodeError> {
 }
 
 pub(super) fn read_hook(value: i32) -> Result<Hook, DecodeError> {
-    read_optional_hook(value)?.ok_or(DecodeError::Missing(
-        "a protobuf message is missing its `hook` field",
-    ))
+    read_optional_hook(value)?.ok_or(DecodeError::Missing("a hook"))
 }
 
 pub(super) fn hooks(hooks: Hooks) -> u32 {

@@ -326,9 +326,7 @@ fn describe_error(error: &Error, certificate: &Identity) -> String {
                  (their --tls-ca)"
             ),
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-                format!(
-                    "the certificate of {name} is for servers only and cannot authenticate a client"
-                )
+                format!("the certificate of {name} is for servers only")
             }
             other => format!("the certificate of {name} is invalid: {other}"),
         },

@@ -24,8 +24,8 @@ pub(super) async fn select(
         }
     }
     Err(format!(
-        "cannot install the provider {}, because another build of the same version is installed \
-         in {}; delete the build that you do not want to use",
+        "cannot install {} for the apply, because another build of the same version is installed \
+         in {}; remove one of the builds",
         package.program.display(),
         sources.host.install_dir().display()
     ))

@@ -111,7 +111,7 @@ pub(crate) async fn run(
         .spawn()
         .map_err(|error| {
             let message = format!(
-                "cannot start the command supervisor {}: {error}",
+                "cannot start the guard {}: {error}",
                 companion.program.display()
             );
             Failure::nothing_done(FailureClass::Transient, message)
@@ -151,7 +151,7 @@ pub(crate) async fn run(
             }
             Err(Failure::unknown_outcome(
                 FailureClass::Transient,
-                "the process that supervises the command was killed",
+                "the command's guard was killed",
             ))
         }
     }

@@ -92,8 +92,7 @@ fn structured() -> TypeSchema {
     properties.extend(variables());
     schema(
         STRUCTURED,
-        "A software configuration written as a map. Apply it to a server with \
-         OS::Heat::StructuredDeployment.",
+        "A configuration expressed as a map, for deployments.",
         properties,
     )
 }
@@ -148,14 +147,13 @@ fn variables() -> [PropertySchema; 3] {
         keys.push(
             PropertySchema::new("replace_on_change", &[Kind::Boolean], description).default(false),
         );
-        let value = "The value to pass to the server for this input.";
+        let value = "The value, if the config itself provides one.";
         keys.push(PropertySchema::new("value", &[Kind::Any], value));
     }
     let error = PropertySchema::new(
         "error_output",
         &[Kind::Boolean],
-        "Marks this output as an error indicator: the deployment fails if the server returns a \
-         value for it.",
+        "Whether a value for this output indicates a failure.",
     );
     [
         PropertySchema::new(
@@ -189,7 +187,7 @@ fn cloud() -> TypeSchema {
 
 fn parts() -> TypeSchema {
     let keys = vec![
-        text("config", "The content of this part of the MIME message.").required(),
+        text("config", "The content of the part.").required(),
         text("filename", "The file name of the part."),
         text(
             "type",

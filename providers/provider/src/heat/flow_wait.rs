@@ -68,12 +68,11 @@ impl Default for WaitProvider {
             property(
                 "signal",
                 Kind::String,
-                "The name of the signal to wait for. If omitted, the resource waits only for the \
-                 time set by `seconds` or `until`.",
+                "The name of the signal. Omit the name to sleep.",
             ),
             number(
                 "seconds",
-                "The number of seconds to wait. If `signal` is set, this is the timeout.",
+                "The duration of the sleep, or the signal's timeout.",
             ),
             number("until", "The deadline, in seconds since the Unix epoch."),
             property(
@@ -85,33 +84,28 @@ impl Default for WaitProvider {
             property(
                 "default",
                 Kind::Any,
-                "The value of the `result` attribute if `optional` is true and no signal arrives \
-                 in time.",
+                "The result if an optional signal times out.",
             ),
             property(
                 "after",
                 Kind::Any,
-                "A reference to another resource's attribute. Waiting starts once that attribute \
-                 has a value. Changing the value restarts the wait.",
+                "A value to wait for first. A change restarts the wait.",
             ),
             number(
                 "cursor",
-                "The `cursor` attribute of an earlier wait resource. Signals that the earlier \
-                 resource consumed are skipped.",
+                "The `cursor` of the previous wait for the same signal.",
             ),
         ];
         schema.attributes = vec![
             AttributeSchema::new(
                 "result",
                 Kind::Any,
-                "The payload of the received signal. After a timeout with `optional` set, this is \
-                 the value of `default`. Without `signal`, this is the value of `after`.",
+                "The signal's payload or `default`. For a sleep, `after`.",
             ),
             AttributeSchema::new(
                 "cursor",
                 Kind::Integer,
-                "Identifies the last signal that this resource consumed. Pass it as the `cursor` \
-                 of a later wait resource to receive only newer signals.",
+                "The position of the last consumed signal.",
             ),
         ];
         schema.stateful = false;

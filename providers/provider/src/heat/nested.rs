@@ -48,19 +48,17 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "known",
                 &[Kind::Any],
-                "The current values of the properties that determine which nested resources \
-                 exist, such as a group's `count`.",
+                "The current values that determine how the template or group is expanded.",
             ),
             PropertySchema::new(
                 "used",
                 &[Kind::Any],
-                "The values that `known` had when Anneal last generated the nested resources.",
+                "The values that the current expansion was computed from.",
             ),
             PropertySchema::new(
                 "refused",
                 &[Kind::String],
-                "The reason why the nested resources cannot be generated from the current input \
-                 values.",
+                "The reason why the current values cannot be used.",
             ),
             PropertySchema::new(
                 "pause",
@@ -70,8 +68,7 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "round",
                 &[Kind::String],
-                "Identifies the rolling update, so that the `pause` delay is not repeated within \
-                 the same update.",
+                "Identifies a rolling update. The pause occurs once per round.",
             ),
         ];
         schema.any_attribute = true;

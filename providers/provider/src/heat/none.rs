@@ -31,8 +31,7 @@ impl Default for NoneProvider {
     fn default() -> Self {
         let none = schema(
             "OS::Heat::None",
-            "A placeholder that creates nothing. It accepts any property and returns null for \
-             every attribute.",
+            "A placeholder: accepts any property, has any attribute (null), and does nothing.",
         );
         let description = "Retired by OpenStack. As in Heat, the type creates no object.";
         let retired = RETIRED_TYPES.map(|name| schema(name, description));

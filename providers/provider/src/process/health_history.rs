@@ -128,8 +128,7 @@ impl HealthHistory {
             }
             PortOwner::OtherInstance(description) => {
                 return Err(format!(
-                    "the health check was answered by another process, not by this resource's \
-                     process: {description}"
+                    "the health check was answered by another process: {description}"
                 ));
             }
             PortOwner::Unmanaged(description) if listened => {

@@ -104,8 +104,7 @@ impl Settings {
             // behaves the same way.
             if matches!(file.try_exists(), Ok(false)) {
                 settings.warning = Some(format!(
-                    "{variable} is set to {}, which does not exist; using the default provider \
-                     installation settings",
+                    "{variable} names {}, which does not exist; using the default provider settings",
                     file.display()
                 ));
             } else {

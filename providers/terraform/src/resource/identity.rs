@@ -44,10 +44,9 @@ impl Resource<'_> {
         let response = self.session.client.upgrade_identity(&request).await;
         let response = response.map_err(|error| self.call_failure(&error))?;
         match error_summary(&response.diagnostics) {
-            Some(error) => Err(self.refused(&format!(
-                "cannot upgrade the resource identity to the provider's current schema: \
-                     {error}"
-            ))),
+            Some(error) => {
+                Err(self.refused(&format!("cannot upgrade the stored identity: {error}")))
+            }
             None => Ok(response.upgraded_identity),
         }
     }

@@ -74,11 +74,11 @@ fn non_state_input_gets_specific_error() {
         ),
         (
             of(json!({"format_version": "1.0", "values": {}})),
-            "the output of `terraform show -json` for a state",
+            "a state in the format of `terraform show -json`",
         ),
         (
             of(json!({"format_version": "1.2", "planned_values": {}})),
-            "the output of `terraform show -json` for a plan",
+            "a plan in the format of `terraform show -json`",
         ),
         (
             of(json!({"version": 3, "serial": 1, "backend": {"type": "s3"}})),

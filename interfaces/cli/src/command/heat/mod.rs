@@ -230,8 +230,7 @@ impl Project {
     /// Returns the project's id in a form that is safe as a file name.
     fn id(&self) -> Outcome<String> {
         let id = self.0.project_id();
-        let id = id
-            .ok_or_else(|| Failure::new("the OpenStack credentials are not scoped to a project"))?;
+        let id = id.ok_or_else(|| Failure::new("the OpenStack credentials select no project"))?;
         Ok(id.replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
     }
 }

@@ -186,10 +186,7 @@ impl ComputedPlan {
 /// computed.
 pub(super) fn stale_plan(stack: &StackName) -> Failure {
     Failure::with_hint(
-        format!(
-            "the plan is stale: stack {stack} or its objects have changed since the plan was \
-                 created"
-        ),
+        format!("the plan is stale: stack {stack} or its objects have changed since"),
         "nothing was changed; create and review a new plan",
     )
 }

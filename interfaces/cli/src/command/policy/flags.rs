@@ -58,7 +58,7 @@ pub(super) struct PolicyFlags {
     #[arg(long, value_name = "USER")]
     user: Option<String>,
 
-    /// Which plans need approval from someone other than their author
+    /// The plans that a second identity must approve
     #[arg(long, value_name = "PLANS")]
     require_approval: Option<ReviewedPlans>,
 

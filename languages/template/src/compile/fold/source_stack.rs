@@ -22,8 +22,7 @@ impl<'t> Folder<'_, 't, '_> {
         entry: Entry<'t>,
     ) -> Result<Value, Reported> {
         if parts.iter().any(Value::is_pending) {
-            let message = "to read another stack's output, the get_attr arguments must not depend \
-                           on other resources";
+            let message = "the path into another stack's outputs must not depend on resources";
             return Err(self.error(entry.value, message));
         }
         let (value, path) = match parts {
@@ -37,8 +36,8 @@ impl<'t> Folder<'_, 't, '_> {
                 (Value::Text(source.name.clone()), path)
             }
             _ => {
-                let message = "to read from another stack, get_attr takes [resource, outputs, \
-                               NAME, …], [resource, outputs] or [resource, stack_name]";
+                let message = "for an existing stack, get_attr takes [resource, outputs, NAME, …], \
+                               [resource, outputs] or [resource, stack_name]";
                 return Err(self.error(entry.value, message));
             }
         };

@@ -444,15 +444,14 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         if body > limits.definition_bytes {
             let max_bytes = limits.definition_bytes;
             report(format!(
-                "the resource definition is {body} bytes, but the limit is {max_bytes}"
+                "the definition is {body} bytes, but the limit is {max_bytes}"
             ));
             return None;
         }
         if both > limits.resource_bytes {
             report(format!(
-                "the resource is too large: its template text and compiled form total {both} \
-                 bytes, but the limit is {}; move long strings into files and include them with \
-                 get_file",
+                "the resource's source and definition total {both} bytes, but the limit is \
+                 {}; move long strings into files and include them with get_file",
                 limits.resource_bytes
             ));
             return None;
@@ -461,8 +460,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         if self.compiled_bytes > limit {
             if before <= limit {
                 report(format!(
-                    "the total size of all resource definitions exceeds {limit} bytes; split the \
-                     stack"
+                    "the total size of all definitions exceeds {limit} bytes at this resource"
                 ));
             }
             return None;
@@ -472,9 +470,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let files: usize = files.map(|file| file.content.len()).sum();
         if !limits.memory.grants(RESOURCE_BYTES + both + files) {
             report(
-                "not enough memory to compile this resource; the rest of the template was not \
-                 compiled"
-                    .to_owned(),
+                "not enough memory to compile this resource and the remaining resources".to_owned(),
             );
             self.is_out_of_memory = true;
             return None;
@@ -501,7 +497,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let outermost = name.split('/').next().unwrap_or(&name);
         if provider.expressions.reads(outermost) {
             let message = format!(
-                "dependency cycle: {outermost} uses a provider whose configuration refers back to \
+                "dependency cycle: the configuration of this resource's provider reads \
                  {outermost}; select another provider with `provider: NAME`"
             );
             folder.error(at.key, message);

@@ -103,7 +103,7 @@ impl Environment {
             return Err(format!(
                 "namespace {namespace} cannot use the member's clouds.yaml or cloud credentials; \
                  set OS_AUTH_URL and the related variables with `anneal secret set --namespace \
-                 {namespace}`, and remove `cloud` from `providers`"
+                 {namespace}`, and do not name a `cloud`"
             ));
         }
         let mut merged = json!({});
