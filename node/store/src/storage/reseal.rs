@@ -15,6 +15,7 @@ use super::{
     cipher::Cipher,
     files, io_error, minimize_info_log,
     state::{self, APPLIED},
+    tables,
 };
 
 /// Copies the closed database at `from` to the new directory `to`, decrypting with `source_seals`
@@ -24,6 +25,7 @@ pub(super) fn copy(from: &Path, source_seals: &Seals, to: &Path, seals: &Seals) 
     minimize_info_log(&mut options);
     let families = DB::list_cf(&options, from).map_err(io_error)?;
     let source = DB::open_cf_for_read_only(&options, from, &families, false).map_err(io_error)?;
+    tables::check_first_blocks(&source).map_err(io_error)?;
     let source_cipher = Cipher::for_existing(&source, source_seals)?;
     let mut names: Vec<&str> = families.iter().map(String::as_str).collect();
     names.retain(|name| *name != DEFAULT_COLUMN_FAMILY_NAME);

@@ -31,7 +31,12 @@ mod tests {
         path::{Path, PathBuf},
     };
 
-    use crate::storage::state::{self, StateStore};
+    use anneal_seal::Seals;
+
+    use crate::storage::{
+        reseal,
+        state::{self, StateStore},
+    };
 
     const FAMILY: &str = "rows";
     const ROWS: usize = 2_000;
@@ -61,6 +66,19 @@ mod tests {
         let store = StateStore::open(root, &[FAMILY])?;
         let rows: io::Result<Vec<_>> = store.all_on_disk(FAMILY).collect();
         Ok(rows?.len())
+    }
+
+    #[test]
+    fn reencryption_rejects_a_damaged_table() {
+        let root = tempfile::tempdir().unwrap();
+        let table = &write_tables(root.path())[1];
+        let mut bytes = fs::read(table).unwrap();
+        bytes[20] ^= 0xff;
+        fs::write(table, bytes).unwrap();
+        let (source, target) = (root.path().join("1"), root.path().join("copy"));
+        let seals = Seals::default();
+        let error = reseal::copy(&source, &seals, &target, &seals).unwrap_err();
+        assert_eq!(error.kind(), io::ErrorKind::InvalidData);
     }
 
     #[test]
