@@ -130,9 +130,9 @@ pub(crate) fn last_attempt(endpoint: &str, reason: &str) -> Attempt {
     Attempt {
         endpoint: endpoint.to_owned(),
         why: format!(
-            "a member was lost while it compiled this submission ({reason}). The submission may have \
-             crashed the member, so it was not sent to another one. Check that member's log, and \
-             submit again if the failure had another cause"
+            "a member stopped responding while compiling this submission ({reason}). The \
+            submission may have crashed the member, and was not sent to another member. Check \
+            the failed member's log before you submit again"
         ),
     }
 }

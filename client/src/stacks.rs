@@ -446,7 +446,7 @@ impl Client {
             Error::Internal(crate::Refusal {
                 code: tonic::Code::DataLoss,
                 reason: "not_text".to_owned(),
-                message: "the template that the member sent is not UTF-8".to_owned(),
+                message: "the server returned a template that is not valid UTF-8".to_owned(),
                 problems: Vec::new(),
                 revision: 0,
             })

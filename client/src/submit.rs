@@ -153,7 +153,8 @@ impl Client {
             match items.message().await?.and_then(|first| first.item) {
                 Some(v1::preview_item::Item::Summary(summary)) => Ok(Preview { summary, items }),
                 _ => Err(tonic::Status::internal(
-                    "the preview stream did not start with a summary",
+                    "invalid response from the server: the preview stream did not start with a \
+                     summary",
                 )),
             }
         };

@@ -22,7 +22,7 @@ fn main() {
     match env::var_os("ROCKSDB_LIB_DIR") {
         Some(dir) if !has_library(Path::new(&dir), "librocksdb.", 0) => {
             missing.push((
-                "RocksDB in the directory that ROCKSDB_LIB_DIR names",
+                "the RocksDB library (not found in ROCKSDB_LIB_DIR)",
                 "librocksdb-dev",
             ));
         }

@@ -20,7 +20,7 @@ pub enum LoadError {
     Dangling(RowKey, String),
     /// The stored row differs from what the convergence rules compute after loading. The same rules
     /// ran before the row was saved, so a correctly saved row would not change.
-    #[error("the rows are inconsistent: loading would change {0:?}")]
+    #[error("the stored state is corrupt: row {0:?} is inconsistent with the other rows")]
     NotAtRest(RowKey),
 }
 

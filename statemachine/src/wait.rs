@@ -251,14 +251,15 @@ impl fmt::Display for WaitReason {
         match self {
             Self::LateEffect { until_ms } => write!(
                 f,
-                "an interrupted call may take effect until state time {until_ms} ms"
+                "an interrupted provider call may still complete; waiting until cluster time \
+                 {until_ms} ms"
             ),
             Self::BackingOff {
                 attempts,
                 not_before_ms,
             } => write!(
                 f,
-                "retrying at state time {not_before_ms} ms, after attempt {attempts}"
+                "retrying at {not_before_ms} ms (cluster clock), after attempt {attempts}"
             ),
             Self::Signal { .. } => Message::WaitingForSignal { remaining_ms: None }.fmt(f),
             other => other.message(0).fmt(f),

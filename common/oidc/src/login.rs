@@ -111,7 +111,8 @@ impl LoginClient {
     pub async fn finish(&self, pending: &PendingLogin, query: &str) -> Result<Tokens, Error> {
         let mismatch = |field: &str| {
             Error::Rejected(format!(
-                "the provider's response belongs to another login (wrong {field}): sign in again"
+                "the identity provider's response does not match this login attempt (wrong \
+                 {field}): sign in again"
             ))
         };
         let redirect = parse_query(query);
@@ -201,7 +202,9 @@ impl LoginClient {
         let mut new = self.read_tokens(&self.post("token_endpoint", &form).await?)?;
         if new.claims()["sub"] != old.claims()["sub"] {
             return Err(Error::Rejected(
-                "the renewed token belongs to another subject".into(),
+                "the identity provider renewed the token for a different user (the `sub` \
+                 claim changed)"
+                    .into(),
             ));
         }
         new.refresh_token
@@ -238,7 +241,9 @@ impl LoginClient {
         match tokens.claims()["iss"] == self.registration.url {
             true => Ok(tokens),
             false => Err(Error::Rejected(
-                "the identity provider returned a token of another issuer".into(),
+                "the identity provider returned a token whose issuer (`iss` claim) does not \
+                 match the configured issuer URL"
+                    .into(),
             )),
         }
     }

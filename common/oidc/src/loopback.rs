@@ -74,7 +74,7 @@ impl<'a> Loopback<'a> {
             if parse_query(query)["state"] != state {
                 return (
                     StatusCode::BAD_REQUEST,
-                    "This link belongs to another login.\n",
+                    "This link belongs to another login attempt.\n",
                 );
             }
             let _ = received.set(query.to_owned());

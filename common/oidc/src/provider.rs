@@ -87,7 +87,7 @@ impl Provider {
         match document["issuer"].as_str().unwrap_or_default() {
             issuer if issuer == self.issuer => Ok(Metadata(document)),
             other => Err(self.unavailable(&format!(
-                "the discovery document names the issuer {}, and `url` must match exactly",
+                "`url` must exactly match the issuer in the discovery document, which is {}",
                 quoted(other)
             ))),
         }
@@ -153,7 +153,7 @@ impl Metadata {
     pub(crate) fn endpoint(&self, name: &str) -> Result<Url, Error> {
         self.0[name].as_str().and_then(secure_url).ok_or_else(|| {
             Error::Unavailable(format!(
-                "the identity provider {} publishes no https URL as its {name}",
+                "the discovery document of identity provider {} has no https URL for `{name}`",
                 self.0["issuer"]
             ))
         })

@@ -77,7 +77,7 @@ impl Verifier {
         let claims = issuer.decode(token)?.ok_or_else(|| {
             let url = &issuer.config.provider.issuer;
             rejected(&format!(
-                "is not signed with a current key of {url}: request a new token"
+                "the OIDC token is not signed with a current key of {url}: request a new token"
             ))
         })?;
         issuer.identify(&claims)
@@ -102,7 +102,11 @@ impl Verifier {
             .find(|issuer| issuer.config.name == name);
         let found = found.and_then(|issuer| Some((issuer, issuer.config.registration.clone()?)));
         let (issuer, registration) = found.ok_or_else(|| {
-            Error::Rejected(format!("no issuer named {} offers a login", quoted(name)))
+            Error::Rejected(format!(
+                "cannot sign in: --oidc-config has no issuer \
+                 named {} with a `client-id`",
+                quoted(name)
+            ))
         })?;
         let keys = match issuer.keys.current() {
             Some(keys) => keys,
@@ -121,14 +125,15 @@ impl Verifier {
         let claims = token::unverified_claims(token).unwrap_or_default();
         let url = claims["iss"]
             .as_str()
-            .ok_or_else(|| rejected("is malformed"))?;
+            .ok_or_else(|| rejected("the OIDC token is malformed"))?;
         let found = self
             .issuers
             .iter()
             .find(|issuer| issuer.config.provider.issuer == url);
         found.ok_or_else(|| {
             rejected(&format!(
-                "is from the issuer {}, which is not in this member's --oidc-config",
+                "the OIDC token is from the issuer {}, which is not in this member's \
+                 --oidc-config",
                 quoted(url)
             ))
         })
@@ -142,7 +147,10 @@ impl Issuer {
         let header = header
             .filter(|header| crypto::is_supported(header.alg))
             .ok_or_else(|| {
-                rejected("has an unsupported algorithm: expected RSA, ES256, ES384 or EdDSA")
+                rejected(
+                    "the OIDC token has an unsupported algorithm: expected RSA, ES256, ES384 \
+                    or EdDSA",
+                )
             })?;
         let (validation, cached) = (self.validation(&header), self.keys.current());
         let keys = cached.iter().flat_map(|cached| &cached.keys);
@@ -154,12 +162,19 @@ impl Issuer {
             return Err(rejected(&match error.kind() {
                 ErrorKind::InvalidSignature => continue,
                 ErrorKind::InvalidAudience => format!(
-                    "is meant for another audience: request a token for {}",
+                    "the OIDC token is meant for another audience: request a token for {}",
                     self.config.audiences.join(" or ")
                 ),
-                ErrorKind::ImmatureSignature => "is not valid yet: check the member's clock".into(),
-                ErrorKind::MissingRequiredClaim(claim) => format!("has no valid `{claim}` claim"),
-                _ => format!("is malformed: {}", quoted(&error.to_string())),
+                ErrorKind::ImmatureSignature => {
+                    "the OIDC token is not valid yet: check the member's clock".into()
+                }
+                ErrorKind::MissingRequiredClaim(claim) => {
+                    format!("the OIDC token has no valid `{claim}` claim")
+                }
+                _ => format!(
+                    "the OIDC token is malformed: {}",
+                    quoted(&error.to_string())
+                ),
             }));
         }
         Ok(None)
@@ -182,7 +197,7 @@ impl Issuer {
         let expires_ms = token::expires_ms(claims).unwrap_or_default();
         if expires_ms <= token::now_ms() {
             return Err(rejected(
-                "has expired: run `anneal login`, or request a new token",
+                "the OIDC token has expired: run `anneal login`, or request a new token",
             ));
         }
         let text = |claim: &str| {
@@ -196,7 +211,7 @@ impl Issuer {
             issuer_name: config.name.clone(),
             issuer_url: config.provider.issuer.clone(),
             subject: subject
-                .ok_or_else(|| rejected("has no valid `sub` claim"))?
+                .ok_or_else(|| rejected("the OIDC token has no valid `sub` claim"))?
                 .to_owned(),
             name: config
                 .name_claims
@@ -212,8 +227,8 @@ impl Issuer {
                 .into_iter()
                 .flat_map(|claims| claims.keys().cloned());
             return Err(rejected(&format!(
-                "of {identity} is valid, but no rule grants a role: ask an administrator to add a \
-                 rule to --oidc-config (the token has the claims {})",
+                "the OIDC token of {identity} is valid, but no rule grants a role: ask an \
+                 administrator to add a rule to --oidc-config (the token has the claims {})",
                 quoted(&names.collect::<Vec<_>>().join(", "))
             )));
         }
@@ -221,6 +236,6 @@ impl Issuer {
     }
 }
 
-fn rejected(reason: &str) -> Error {
-    Error::Rejected(format!("the OIDC token {reason}"))
+fn rejected(message: &str) -> Error {
+    Error::Rejected(message.to_owned())
 }

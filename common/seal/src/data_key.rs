@@ -105,7 +105,8 @@ impl DataKey {
             .open_within(nonce, Aad::from(context), stored, HEADER_BYTES..);
         let auth_failed = |_| {
             KeyError::Unreadable(
-                "authentication failed: the data is corrupt or belongs to another location",
+                "integrity check failed: the encrypted data is corrupt or was copied from another \
+                 record or file",
             )
         };
         opened.map(|plaintext| plaintext.len()).map_err(auth_failed)

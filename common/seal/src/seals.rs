@@ -216,7 +216,9 @@ impl Seals {
         let shared = self.shared.as_ref();
         let known = shared.and_then(|shared| shared.read().all.get(&id).cloned());
         let key = known.or_else(|| shared?.find_in_sibling_files(id));
-        key.ok_or(KeyError::Unreadable("the data key is missing"))
+        key.ok_or(KeyError::Unreadable(
+            "the data key that was used to encrypt the data is missing",
+        ))
     }
 
     /// Derives a separate key from the current data key, so that another process can encrypt data
@@ -259,7 +261,9 @@ impl Seals {
         let mut all = HashMap::new();
         for (id, bytes) in keys {
             let bytes = bytes.as_slice().try_into();
-            let bytes = bytes.map_err(|_| KeyError::Damaged("the received key list".to_owned()))?;
+            let bytes = bytes.map_err(|_| {
+                KeyError::Damaged("the received list of encryption keys".to_owned())
+            })?;
             all.insert(*id, Arc::new(DataKey::new(*id, bytes)));
         }
         let Some(current) = all.values().next().cloned() else {

@@ -101,7 +101,7 @@ fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
                  cluster status`";
     let (cause, hint) = match lacks_quorum(attempts) {
         true => (
-            "no quorum confirmed the request",
+            "the request was not confirmed by a quorum of members",
             format!("{NO_QUORUM_HINT}. Then {check}"),
         ),
         false => (
@@ -110,8 +110,8 @@ fn outcome_unknown(request_id: impl Display, attempts: &[Attempt]) -> Failure {
         ),
     };
     let message = format!(
-        "{cause}; the request may have been committed, or may still be (request ID \
-         {request_id}){}",
+        "{cause}; the outcome is unknown: the request may have been committed, or may take \
+         effect later (request ID {request_id}){}",
         format_attempts(attempts)
     );
     Failure::with_hint(message, hint)
@@ -292,7 +292,7 @@ mod tests {
             why: "no quorum responded [no_quorum]".into(),
         };
         let text = outcome_unknown("7", &[attempt]).to_string();
-        assert!(text.contains("no quorum confirmed the request"), "{text}");
+        assert!(text.contains("not confirmed by a quorum"), "{text}");
         assert!(text.contains("restart the unreachable members"), "{text}");
     }
 

@@ -15,7 +15,7 @@ const UNITS: [(&str, u64); 8] = [
 /// Parses a size. The error message lists the accepted forms.
 pub(crate) fn parse(text: &str) -> Result<usize, String> {
     parse_bytes(text.trim())
-        .ok_or_else(|| "expected bytes, such as 4096, 512KiB, 16MiB or 1.5GiB".to_string())
+        .ok_or_else(|| "expected a size, such as 4096, 512KiB, 16MiB or 1.5GiB".to_string())
 }
 
 fn parse_bytes(text: &str) -> Option<usize> {

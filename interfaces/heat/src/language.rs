@@ -28,7 +28,10 @@ const HOT_DESCRIPTIONS: &[(&str, &str)] = &[
     // Heat's API conformance tests match on this description.
     ("get_file", "A function for including a file inline."),
     ("get_param", "Returns the value of a parameter."),
-    ("get_resource", "Returns the reference id of a resource."),
+    (
+        "get_resource",
+        "Returns the ID of a resource, usually its physical ID.",
+    ),
     ("if", "Chooses between two values based on a condition."),
     ("list_concat", "Concatenates lists."),
     (
@@ -47,17 +50,17 @@ const HOT_DESCRIPTIONS: &[(&str, &str)] = &[
     ),
     (
         "resource_facade",
-        "Returns the metadata or a policy that the parent template sets on this resource.",
+        "Returns the metadata, deletion_policy or update_policy of the parent resource.",
     ),
     ("str_replace", "Replaces placeholders in a string."),
     (
         "str_replace_strict",
-        "Replaces placeholders in a string; every placeholder must occur.",
+        "Replaces placeholders in a string. Fails if a placeholder is not found in the string.",
     ),
     (
         "str_replace_vstrict",
-        "Replaces placeholders in a string; every placeholder must occur and have a \
-         non-empty value.",
+        "Replaces placeholders in a string. Fails if a placeholder is not found in the string or \
+         has an empty value.",
     ),
     ("str_split", "Splits a string into a list."),
     ("yaql", "Evaluates a YAQL expression."),
@@ -119,7 +122,7 @@ const CFN_DESCRIPTIONS: &[(&str, &str)] = &[
     ("Fn::Replace", "Replaces placeholders in a string."),
     (
         "Fn::ResourceFacade",
-        "Returns the metadata or a policy that the parent template sets on this resource.",
+        "Returns the metadata, deletion_policy or update_policy of the parent resource.",
     ),
     ("Fn::Select", "Selects an item from a list or map."),
     ("Fn::Split", "Splits a string into a list."),

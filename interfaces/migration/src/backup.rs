@@ -102,7 +102,10 @@ impl Backups {
                 directory,
             }),
             Err(TryLockError::WouldBlock) => Err(Error::refused(
-                format!("another move is using {}", path.display()),
+                format!(
+                    "another stack migration is using the backup directory {}",
+                    path.display()
+                ),
                 "wait until the other `anneal heat` command has finished",
             )),
             Err(TryLockError::Error(error)) => Err(unusable(path, &error)),
@@ -138,7 +141,9 @@ impl Backups {
             let state = export.shift_remove(STATE_FIELD).unwrap_or_default();
             let state: MoveState = serde_json::from_value(state)?;
             if state.version != FORMAT_VERSION {
-                return Err(io::Error::other("a newer release wrote the file"));
+                return Err(io::Error::other(
+                    "the file was written by a newer release of Anneal",
+                ));
             }
             let export = export.into();
             Ok(Backup { export, state })
@@ -177,6 +182,7 @@ impl Backups {
 fn unusable(path: &Path, error: &io::Error) -> Error {
     Error::refused(
         format!("cannot use {}: {error}", path.display()),
-        "a move needs a private, writable directory; see --backup-dir",
+        "moving a stack requires a private, writable directory for its backup; choose a directory \
+         with --backup-dir",
     )
 }

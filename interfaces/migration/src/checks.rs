@@ -51,8 +51,8 @@ pub(crate) fn abandon_blockers(export: &Value) -> Vec<String> {
         ));
     }
     if has_delete_hook(&export["environment"]["resource_registry"]["resources"]) {
-        let reason = "the environment has a pre-delete or post-delete hook, at which Heat would \
-                      stop while abandoning; first remove the hook";
+        let reason = "the stack's environment has a pre-delete or post-delete hook, which would \
+                      pause Heat when it abandons the stack; first remove the hook";
         blockers.push(reason.to_owned());
     }
     blockers
@@ -86,7 +86,9 @@ pub(crate) fn preview_blockers(
             ),
             "create" if RECREATED.contains(&resource.r#type.as_str()) => return None,
             "create" => {
-                "the export has no object for this resource, so Anneal would create one".into()
+                "Heat's export has no physical ID for this resource, so Anneal would create a new \
+                 object instead of adopting the existing one"
+                    .into()
             }
             _ => resource.because.clone(),
         };
@@ -95,8 +97,12 @@ pub(crate) fn preview_blockers(
     let skipped = summary.warnings.iter();
     let skipped = skipped.filter(|warning| warning.code == "import_skipped");
     let groups = summary.unknown_groups.iter();
-    let groups =
-        groups.map(|name| format!("{name}: the members are not known before the adoption"));
+    let groups = groups.map(|name| {
+        format!(
+            "{name}: cannot check this group, because its members are not \
+            known until the stack is adopted"
+        )
+    });
     resources
         .chain(skipped.map(describe))
         .chain(groups)
@@ -124,7 +130,8 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
                 "Heat cannot adopt a group from which members were removed by name".to_owned()
             }
             _ if kind.ends_with("DeploymentGroup") && !is_nested_stack(resource) => {
-                "Heat cannot adopt a deployment group that an earlier release created".to_owned()
+                "Heat cannot adopt a deployment group created by an earlier Anneal release"
+                    .to_owned()
             }
             _ => return None,
         };
@@ -132,7 +139,8 @@ pub(crate) fn adoption_blockers(export: &Value) -> Vec<String> {
     };
     let mut files = export["files"].as_object().into_iter().flatten();
     let is_overridden = files.any(|(name, _)| name.starts_with(OVERRIDE_FILE_PREFIX));
-    let overridden = "a nested stack was updated directly; first update the root stack";
+    let overridden = "a nested stack was updated directly, so it may differ from the root stack's \
+                      template; first update the root stack";
     let blockers = entries(export).into_iter().filter_map(blocker);
     let overridden = is_overridden.then(|| overridden.to_owned());
     blockers.chain(overridden).collect()
@@ -156,13 +164,14 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
     let mut warnings = Vec::new();
     if !agents.is_empty() {
         warnings.push(format!(
-            "{agents}: the agents on the servers keep polling {previous_owner}, so a new or \
-             changed deployment reaches a server only after the server is replaced"
+            "{agents}: existing servers will not receive new or changed software deployments, \
+             because their agents keep polling {previous_owner}; replace the servers to fix this"
         ));
     }
     if !receivers.is_empty() {
         warnings.push(format!(
-            "{receivers}: the signal URLs change, and the URLs of {previous_owner} stop working"
+            "{receivers}: these resources get new signal URLs, and the URLs issued by \
+             {previous_owner} stop working"
         ));
     }
     warnings

@@ -47,7 +47,7 @@ impl<'a> Migration<'a> {
         let status = client.cluster_status(false).await?;
         if status.feature_level < REQUIRED_FEATURE_LEVEL {
             return Err(Error::refused(
-                "the cluster's feature level is too low to verify a move",
+                "the cluster's feature level is too low to move stacks between Heat and Anneal",
                 "upgrade all members, and then run `anneal cluster upgrade`",
             ));
         }
@@ -132,17 +132,19 @@ impl<'a> Migration<'a> {
         let state = &backup.state;
         if (&state.cluster_id, &state.namespace) != (&self.cluster_id, &self.namespace) {
             let message = format!(
-                "{name} has an unfinished move with namespace {} of cluster {}",
+                "an earlier move of stack {name} between Heat and Anneal (namespace {} of cluster \
+                 {}) did not finish",
                 state.namespace, state.cluster_id
             );
-            let hint = "finish the move with the same --endpoints and --namespace";
+            let hint = "to finish that move, run its command again with the same --endpoints and \
+                        --namespace as before";
             return Err(Error::refused(message, hint));
         }
         if (state.direction == Direction::ToAnneal) != to_anneal {
             let verb = if to_anneal { "export" } else { "import" };
             return Err(Error::refused(
-                format!("{name} has an unfinished move in the other direction"),
-                format!("finish that move with `anneal heat {verb} {name}`"),
+                format!("an earlier {verb} of stack {name} has not finished"),
+                format!("finish the {verb} with `anneal heat {verb} {name}`"),
             ));
         }
         Ok(Some(backup))

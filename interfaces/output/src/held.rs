@@ -19,8 +19,8 @@ fn destroys(action: &v1::HeldAction) -> bool {
 
 /// Formats each action with its object and reason, followed by the objects that would be destroyed.
 pub fn render(stack: &StackName, actions: &[v1::HeldAction]) -> String {
-    let count = text::pluralize(actions.len() as u64, "action");
-    let mut rendered = format!("Stack {stack} has {count} held for approval:\n\n");
+    let action_count = text::pluralize(actions.len() as u64, "action");
+    let mut rendered = format!("Stack {stack} has {action_count} held for approval:\n\n");
     for action in actions {
         let heading = format!(
             "{:<7}  {}  ({})",

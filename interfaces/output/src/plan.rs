@@ -167,7 +167,9 @@ fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> Str
     if !summary.unknown_groups.is_empty() {
         let groups: Vec<&str> = summary.unknown_groups.iter().map(String::as_str).collect();
         let groups = name_list(&groups);
-        notes.push(format!("The members of {groups} are known after apply."));
+        notes.push(format!(
+            "The resources in {groups} will be known only after apply."
+        ));
     }
     if summary.drifted > 0 {
         let verb = if summary.drifted == 1 { "has" } else { "have" };
@@ -176,11 +178,14 @@ fn notes(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -> Str
     }
     if !summary.refreshed && resources.iter().any(|it| it.action == "unchanged") {
         let age = match summary.observed_ms {
-            0 => "were not read for this plan".to_owned(),
-            at => format!("were last read {} ago", text::span(elapsed_since(at))),
+            0 => "Unchanged objects were not read for this plan.".to_owned(),
+            at => format!(
+                "Unchanged objects were last read {} ago.",
+                text::span(elapsed_since(at))
+            ),
         };
-        notes.push(format!("Unchanged objects {age}."));
-        notes.push("To read them now, use `anneal plan --refresh`.".to_owned());
+        notes.push(age);
+        notes.push("To check for drift now, use `anneal plan --refresh`.".to_owned());
     }
     notes.iter().map(|note| paragraph(note, 0)).collect()
 }
@@ -231,7 +236,8 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
     }
     match (has_changes(summary), summary.drifted) {
         (true, _) => {
-            "Plan: only the stack's template, inputs or options change; no object changes."
+            "Plan: only the stack's template, inputs or options change; no objects will be \
+             modified."
                 .to_owned()
         }
         (false, 0) if !summary.refreshed && !resources.is_empty() => {

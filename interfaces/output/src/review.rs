@@ -129,7 +129,7 @@ pub fn render(details: &v1::ReviewDetails) -> String {
 pub fn next_step(review: &v1::Review) -> Option<String> {
     let (lead, verb) = match review.state() {
         ReviewState::Pending => (
-            "An operator other than the planner can approve the plan",
+            "An operator other than the plan's author can approve the plan",
             "approve",
         ),
         ReviewState::Approved | ReviewState::Applying => {

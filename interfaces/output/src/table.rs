@@ -79,7 +79,10 @@ fn next_step(stack: &v1::Stack) -> String {
         false => format!("run `anneal apply --stack {name}` in the configuration's directory"),
     };
     match stack.out_of_date.iter().any(|it| it.change == "deleted") {
-        true => format!("recreate the deleted stack or stop reading it, then {command}"),
+        true => format!(
+            "recreate the deleted stack or remove the references to its outputs, then \
+                         {command}"
+        ),
         false => command,
     }
 }
@@ -131,7 +134,7 @@ fn last_action(stack: &v1::Stack) -> String {
 fn revision(stack: &v1::Stack) -> String {
     match stack.settled_revision {
         settled if settled == stack.revision => stack.revision.to_string(),
-        0 => format!("{} (no settled revision yet)", stack.revision),
+        0 => format!("{} (no revision has converged yet)", stack.revision),
         settled => format!("{} (last settled: {settled})", stack.revision),
     }
 }
@@ -462,14 +465,14 @@ fn releases(members: &[v1::MemberRelease]) -> String {
         let release = match (member.reachable, member.version.as_str()) {
             (false, _) => "unreachable".to_owned(),
             (true, "") => format!(
-                "an early release, supports feature level {}",
+                "version unknown, supports feature level {}",
                 member.newest_level
             ),
             (true, version) => format!("{version}, supports feature level {}", member.newest_level),
         };
         let mut line = format!("member {}: {release}", member.id);
         if member.holds_back {
-            line.push_str("; blocks raising the cluster's feature level");
+            line.push_str("; this member prevents a feature level upgrade");
         }
         if member.differs_at > 0 {
             let at = member.differs_at;

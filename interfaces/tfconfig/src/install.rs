@@ -165,7 +165,11 @@ impl Installer {
         version: Option<&str>,
     ) -> Result<Record, String> {
         if !key.split('.').all(is_identifier) || key == manifest::FILE_NAME {
-            return Err("the name cannot be used as a directory; rename the module".to_owned());
+            return Err(
+                "the module name is not a valid name for its download directory; rename \
+                the module"
+                    .to_owned(),
+            );
         }
         let source = ModuleSource::parse(source).map_err(|reason| {
             match self.is_local_directory(key, source) {

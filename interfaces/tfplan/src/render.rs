@@ -65,7 +65,7 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
     } else if plan.has_changes() {
         printer.heading("No resources will change.");
     } else if !plan.deferred.is_empty() {
-        printer.heading("No changes can be planned yet.");
+        printer.heading("No changes can be planned yet. The blocks listed below are deferred.");
     } else if options.destroy {
         printer.heading("No changes. No objects need to be destroyed.");
     } else if plan.resources.is_empty() && !options.omits_instances {
@@ -170,16 +170,23 @@ fn deferred(printer: &mut Printer, plan: &Plan) {
 }
 
 fn deposed(printer: &mut Printer, plan: &Plan) {
-    for (action, fate) in [
-        (Action::Delete, "still to be destroyed"),
-        (Action::Forget, "to be forgotten, but not destroyed"),
+    for (action, heading) in [
+        (
+            Action::Delete,
+            "Old objects from an earlier replacement will be destroyed:",
+        ),
+        (
+            Action::Forget,
+            "Old objects from an earlier replacement will be removed from the \
+            state, but not destroyed:",
+        ),
     ] {
         let objects = plan.deposed.iter();
         let objects = objects.filter(|it| deposed::action(plan, it) == action);
         for (index, DeposedObject { address, key }) in objects.enumerate() {
             if index == 0 {
                 printer.blank();
-                printer.heading(&format!("Replaced by an earlier apply, and {fate}:"));
+                printer.heading(heading);
             }
             let line = format!("{address} (deposed object {key})");
             printer.line(Symbol::of(action), &line);
@@ -201,7 +208,7 @@ fn checks(printer: &mut Printer, plan: &Plan) {
             CheckStatus::Pass => "passed",
             CheckStatus::Unknown => "will be checked during apply",
             CheckStatus::Fail => "failed",
-            CheckStatus::Error => "could not be evaluated",
+            CheckStatus::Error => "the condition could not be evaluated",
         };
         printer.line(Symbol::UNCHANGED, &format!("{}: {status}", check.address));
         for instance in &check.instances {

@@ -65,11 +65,13 @@ pub(crate) fn check<'a>(
             ));
         } else if first_kind != key_kind {
             conflicts.push(format!(
-                "{first} and {name} are instances of {block} with different kinds of keys"
+                "{first} and {name} are instances of {block} with different kinds of keys (count \
+                 index, for_each key or no key)"
             ));
         } else if first_provider != provider {
             conflicts.push(format!(
-                "{first} and {name} are instances of {block} with different providers"
+                "{first} and {name} are instances of {block} with different providers, but must \
+                 use the same provider"
             ));
         }
     }

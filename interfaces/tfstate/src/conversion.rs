@@ -156,8 +156,8 @@ impl Conversion {
                 let address = self.address(&resource.name);
                 return Err(Error::with_hint(
                     format!("import aborted: cannot evaluate {name} of {address}: {reason}"),
-                    "the value in the state would change the object; supply missing variables in \
-                     terraform.tfvars or as TF_VAR_NAME",
+                    "set the missing variables in terraform.tfvars or as TF_VAR_NAME; otherwise \
+                     the import would overwrite the argument's current value",
                 ));
             }
         }
@@ -172,9 +172,9 @@ impl Conversion {
                      apply them during the import"
                 }
                 false => {
-                    "pass the directory of the .tf files with --configuration, since they may \
-                     contain further settings such as default_tags, or pass --accept-changes to \
-                     apply the changes"
+                    "the changes may be caused by settings that state files do not record, such \
+                     as default_tags; pass the directory of the .tf files with --configuration. \
+                     To apply the changes anyway, pass --accept-changes"
                 }
             },
         ))

@@ -221,7 +221,7 @@ impl ExportedStack {
         let Some((info, provider, source)) = found else {
             return Err(Error::with_hint(
                 format!("cannot export {name}: the member did not report its provider"),
-                "upgrade the members to the release of this command, and export again",
+                "upgrade the members to the same version as this CLI, and export again",
             ));
         };
         let object = ManagedObject {

@@ -98,7 +98,8 @@ fn create_all(files: &[(PathBuf, String, u32)]) -> Result<Vec<PathBuf>, Error> {
             created.iter().for_each(|file| drop(fs::remove_file(file)));
             return Err(Error::with_hint(
                 format!("cannot write {}: {error}", path.display()),
-                "no resources were imported; choose another path with --template FILE",
+                "no resources were imported; to write the generated template to another path, \
+                 pass --template FILE",
             ));
         }
     }

@@ -29,7 +29,8 @@ pub(crate) fn copied<'a>(
     sources: impl Iterator<Item = &'a (usize, &'a ImportedObject)>,
 ) -> String {
     format!(
-        "{property} of {} keeps its current value, and does not follow later changes of {}",
+        "{property} of {} was imported as a fixed value, so it will not be updated by changes to \
+         {}",
         object.address,
         Vec::from_iter(sources.map(|(_, it)| it.address.as_str())).join(", ")
     )
@@ -40,21 +41,25 @@ pub(crate) fn copied<'a>(
 fn recorded_values(object: &ImportedObject) -> Vec<String> {
     let address = &object.address;
     let mut notes = Vec::from_iter(object.unavailable().map(|(name, reason)| {
-        format!("{name} of {address} has the value from the state, because its evaluation failed: {reason}")
+        format!(
+            "{name} of {address} was copied from the state file, because its expression could \
+                 not be evaluated: {reason}"
+        )
     }));
     for (name, source) in &object.included {
         if matches!(source, Source::State(_)) && object.configured(name).is_some() {
             notes.push(format!(
-                "{name} of {address} has the value from the state, because the configuration \
-                 yields a different value"
+                "argument {name} of {address} differs between the .tf files and the state file; \
+                 the template uses the value from the state file"
             ));
         }
     }
     let ignored = object.included_but_ignored();
     if !ignored.is_empty() {
         notes.push(format!(
-            "{address} ignores changes to {}; drift is only reported (`drift: report`), but the \
-             next update of {} sets these properties",
+            "{address}: `ignore_changes` for {} was converted to `drift: report`, which disables \
+             drift repair. Unlike in Terraform, the next update of {} resets these properties to \
+             the template's values",
             ignored.join(", "),
             object.name,
         ));
@@ -66,8 +71,8 @@ fn unconverted(object: &ImportedObject) -> Option<String> {
     let omitted = object.block.as_ref()?.unconverted.join(", ");
     (!omitted.is_empty()).then(|| {
         format!(
-            "the template omits these parts of {}: {omitted}; `anneal apply --import-state` keeps \
-             them",
+            "the template omits these parts of {}: {omitted}; to keep them, apply the .tf files \
+             directly with `anneal apply --import-state FILE`",
             object.resource
         )
     })
@@ -82,8 +87,9 @@ fn missing_source(objects: &[ImportedObject]) -> Option<String> {
     let missing: BTreeSet<&str> = missing.map(|it| it.resource.as_str()).collect();
     (!missing.is_empty()).then(|| {
         format!(
-            "no .tf source was found for {}: the template has their values and `depends_on` instead \
-             of references. Name the source directory with --configuration",
+            "no .tf source was found for {}, so the template uses literal values and `depends_on` \
+             instead of references. To keep the references, pass the directory of the .tf files \
+             with --configuration",
             Vec::from_iter(missing).join(", ")
         )
     })

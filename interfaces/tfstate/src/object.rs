@@ -91,8 +91,7 @@ pub(crate) async fn load(
     let data = data.map(Resource::address).collect::<Vec<_>>();
     if !data.is_empty() {
         notes.push(format!(
-            "the template contains the current values of these data sources instead of their \
-             queries: {}",
+            "these data sources were imported as fixed values and will not be read again: {}",
             data.join(", ")
         ));
     }

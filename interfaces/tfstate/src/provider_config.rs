@@ -76,8 +76,8 @@ pub(crate) fn provider_entry(
     if arguments.is_none() && is_configurable && !configuration.has_provider_environment {
         generated.notes.push(format!(
             "the state file does not record the configuration of provider {name}, such as its \
-             region or account; the provider uses its ambient defaults unless an environment file \
-             (-e) sets `providers: {name}`"
+             region or account; the provider uses its own defaults and environment variables \
+             unless an environment file (-e) sets `providers: {name}`"
         ));
     }
     for (key, argument) in arguments.into_iter().flatten() {
@@ -91,7 +91,10 @@ pub(crate) fn provider_entry(
                 // it later.
                 let is_copy = !matches!(traced.origin, Origin::Constant);
                 generated.notes.extend(is_copy.then(|| {
-                    format!("{key} of provider {name} has the current value of another resource")
+                    format!(
+                        "{key} of provider {name} refers to another resource, but was imported \
+                         as a fixed value; update the value yourself if that resource changes"
+                    )
                 }));
                 writer.member((name, key), traced, Shape::Block(schema), is_copy)
             }
@@ -108,10 +111,12 @@ pub(crate) fn provider_entry(
             Err(reason) => {
                 return Err(Error::with_hint(
                     format!(
-                        "cannot evaluate {key} of provider {name}: {reason}; without this block, \
-                         the provider may use a different account"
+                        "cannot evaluate {key} of provider {name}: {reason}; without {key}, the \
+                         provider may use a different account"
                     ),
-                    format!("set it in an environment file (-e), in `providers: {name}: config:`"),
+                    format!(
+                        "set {key} under `providers.{name}.config` in an environment file (-e)"
+                    ),
                 ));
             }
         };

@@ -20,8 +20,7 @@ use crate::{ADDRESS_KEY, notes, recorded};
 /// Placeholder key that marks the properties that may be provider defaults. After the template is
 /// serialized, this key is replaced with a YAML comment.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
-const DEFAULTS_COMMENT: &str =
-    "# Possibly a provider default: removing it changes nothing at present.";
+const DEFAULTS_COMMENT: &str = "# The properties below can be removed without changing the plan.";
 
 /// Generates the template that declares the imported `objects`. Stores the template in `generated`,
 /// and returns `generated`.
@@ -227,13 +226,17 @@ fn outputs(
     }
     let skipped = [
         (
-            "sensitive outputs whose source attributes are not secret",
+            "these sensitive outputs were not imported, because Anneal would show them unmasked",
             hidden,
         ),
-        ("outputs that cannot be traced to a resource", untraced),
+        (
+            "these outputs were not imported, because Anneal cannot tell which resource \
+             attributes they refer to",
+            untraced,
+        ),
     ];
     let skipped = skipped.iter().filter(|(_, names)| !names.is_empty());
-    notes.extend(skipped.map(|(kind, names)| format!("skipped {kind}: {}", names.join(", "))));
+    notes.extend(skipped.map(|(note, names)| format!("{note}: {}", names.join(", "))));
     outputs
 }
 

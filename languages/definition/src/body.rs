@@ -386,7 +386,11 @@ pub(crate) fn decode_provider_parts(body: &[u8]) -> Result<Option<ProviderParts>
     let secrets = match provider.remove("secrets") {
         None => None,
         Some(Json::String(name)) => Some(name),
-        Some(_) => return Err(BodyError::Malformed("provider `secrets` is not a string")),
+        Some(_) => {
+            return Err(BodyError::Malformed(
+                "the provider's `secrets` field is not a string",
+            ));
+        }
     };
     let computed = provider.remove("computed");
     Ok(Some(ProviderParts {
@@ -449,7 +453,7 @@ fn decode_call(call: Option<Json>, resolve: Resolver) -> Result<Value, BodyError
     };
     let Ok([Json::String(name), arguments]) = <[Json; 2]>::try_from(parts) else {
         return Err(BodyError::Malformed(
-            "`$call` is not a pair of a name and arguments",
+            "`$call` must have the form [function name, arguments]",
         ));
     };
     let function =
@@ -465,7 +469,11 @@ fn decode_entries(map: Map<String, Json>, resolve: Resolver) -> Result<Entries, 
     for (key, value) in map {
         let key = match key.strip_prefix(ESCAPE) {
             Some(rest) if rest.starts_with(ESCAPE) => rest.to_owned(),
-            Some(_) => return Err(BodyError::Malformed("a key starts with an unescaped `$`")),
+            Some(_) => {
+                return Err(BodyError::Malformed(
+                    "a leading `$` in a map key must be escaped as `$$`",
+                ));
+            }
             None => key,
         };
         entries.insert(key, decode(value, resolve)?);

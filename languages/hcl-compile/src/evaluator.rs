@@ -18,7 +18,7 @@ use crate::data::{as_integer, as_list, from_plain, to_plain};
 use crate::encode::FUNCTION;
 use crate::operation::{AttributeRef, Machine, Operation};
 
-const MALFORMED: BodyError = BodyError::Malformed("an `hcl` call has an invalid node");
+const MALFORMED: BodyError = BodyError::Malformed("a compiled HCL expression cannot be decoded");
 
 /// Evaluates the bodies that [`compile`](crate::compile) produces. Functions have no access to
 /// files, the time or randomness.
@@ -37,7 +37,10 @@ impl Evaluator for HclEvaluator {
             (Some(_), Some(reference)) => Err(EvaluateError::NotKnown(reference)),
             (Some(path), None) => Err(EvaluateError::Value {
                 path,
-                message: "the value depends on the time or on randomness".to_owned(),
+                message:
+                    "cannot compute the value during the apply, because it depends on the time or \
+                     on randomness"
+                        .to_owned(),
             }),
         }
     }

@@ -243,7 +243,7 @@ fn warn_about_undeclared(
     }
     if let rest @ 1.. = undeclared.len().saturating_sub(MAX_UNDECLARED_WARNINGS) {
         diagnostics.push(Diagnostic::warning(format!(
-            "variable definitions files set undeclared variables: {rest} more"
+            "{rest} more undeclared variable(s) are set in variable definitions files"
         )));
     }
 }

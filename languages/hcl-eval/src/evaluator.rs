@@ -283,7 +283,7 @@ fn within_limits(value: Value, span: &Span) -> Evaluation {
 
 fn too_deep(span: &Span) -> Fatal {
     let summary = format!("expressions and templates are nested more than {MAX_DEPTH} levels deep");
-    let detail = "Check whether a template renders itself without end.";
+    let detail = "Check for infinite recursion in `templatefile` or `templatestring` calls.";
     Diagnostic::error(summary)
         .with_detail(detail)
         .at(span)

@@ -87,7 +87,10 @@ fn object(argument: &Expr, depth: usize) -> Result<Constraint, Diagnostic> {
     let mut attributes = BTreeMap::new();
     for item in items {
         let Some(name) = item.key.as_keyword() else {
-            return Err(invalid(&item.key, "an attribute name must be a plain name"));
+            return Err(invalid(
+                &item.key,
+                "an attribute name must be an identifier without quotes",
+            ));
         };
         if attributes.contains_key(&name) {
             let summary = format!("the object type declares the attribute `{name}` twice");

@@ -38,8 +38,13 @@ impl fmt::Display for DeferralReason {
                 write!(f, "the configuration of {provider} is not known yet")
             }
             Self::UnknownValue => f.write_str("an argument needs a value that is not known yet"),
-            Self::Dependency(block) => write!(f, "depends on {block}, which is deferred"),
-            Self::Dependent(block) => write!(f, "still used by {block}, which is deferred"),
+            Self::Dependency(block) => {
+                write!(f, "depends on {block}, which is deferred to a later plan")
+            }
+            Self::Dependent(block) => write!(
+                f,
+                "still used by {block}, which is deferred to a later plan"
+            ),
         }
     }
 }

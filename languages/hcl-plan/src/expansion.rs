@@ -60,7 +60,10 @@ pub(crate) fn argument_name(repetition: &Repetition) -> &'static str {
 pub(crate) fn unknown_error(repetition: &Repetition) -> Diagnostic {
     let name = argument_name(repetition);
     let hint = match repetition {
-        Repetition::ForEach(_) => "Use a map with known keys, whose values may be unknown",
+        Repetition::ForEach(_) => {
+            "Use a map whose keys are known at plan time, and put computed \
+             attributes only in its values"
+        }
         _ => "Derive the value from variables or arguments instead of computed attributes",
     };
     let mut error = Diagnostic::error(format!("`{name}` is not known until apply"))
@@ -94,7 +97,10 @@ fn count(value: &Value) -> Result<Expansion, String> {
 
 fn for_each(value: &Value) -> Result<Expansion, String> {
     if value.marks().sensitive {
-        return Err("must not be sensitive, because its keys appear in addresses".to_owned());
+        return Err(
+            "must not be sensitive, because its keys are displayed in resource addresses"
+                .to_owned(),
+        );
     }
     match value.ty() {
         Type::Dynamic | Type::Map(_) | Type::Object(_) => {
@@ -153,8 +159,8 @@ pub(crate) fn instance_key(expr: &Expr, scope: &dyn Scope) -> Result<InstanceKey
     key.ok_or_else(|| {
         Diagnostic::error("invalid instance key")
             .with_detail(
-                "A key is a string or a whole number that is known during the plan, and is \
-                 neither sensitive nor ephemeral.",
+                "An instance key must be a string or a whole number that is known during the plan, \
+                 and must not be sensitive or ephemeral.",
             )
             .at(expr.span())
     })

@@ -57,7 +57,11 @@ impl<'a> Refactorings<'a> {
             for removed in &node.module.removed {
                 let declaration = declaration(path, &removed.from);
                 if all.is_declared(&declaration) {
-                    let summary = format!("`{}` is removed but still declared", removed.from);
+                    let summary = format!(
+                        "`{}` is listed in a `removed` block, but \
+                         is still declared",
+                        removed.from
+                    );
                     let error = Diagnostic::error(summary)
                         .with_detail("Delete either the declaration or the `removed` block.");
                     report.push(error.at(&removed.span).in_module(path));
@@ -105,7 +109,8 @@ impl<'a> Refactorings<'a> {
             if objects.contains_key(&destination) {
                 let summary = format!("cannot move `{address}` to `{destination}`");
                 report.push(Diagnostic::warning(summary).with_detail(
-                    "Another object has that address, so the object keeps its old address.",
+                    "The destination address is already in use, so the resource keeps its old \
+                     address.",
                 ));
                 (destination, previous_address) = (address.clone(), None);
             }
@@ -182,9 +187,16 @@ impl<'a> Refactorings<'a> {
         for (path, moved) in &self.moved {
             let mut bases = instances(path).into_iter();
             if let Some(base) = bases.find(|base| source_exists(moved, base, plan)) {
-                let summary = format!("`{}` is moved but still declared", moved.from);
-                let error = Diagnostic::error(summary)
-                    .with_detail(format!("Change the declaration to `{}`.", moved.to));
+                let summary = format!(
+                    "`{}` is the `from` address of a `moved` block, \
+                     but is still declared",
+                    moved.from
+                );
+                let error = Diagnostic::error(summary).with_detail(format!(
+                    "Rename the resource or module to `{}`, or \
+                         delete the `moved` block.",
+                    moved.to
+                ));
                 report.push(error.at(&moved.span).in_module(base));
             }
         }
@@ -289,7 +301,7 @@ fn check_moves(blocks: &[Moved]) -> Vec<Diagnostic> {
             moved = next;
         }
         if moved.to == *start {
-            let summary = format!("`moved` blocks lead from `{start}` back to the same address");
+            let summary = format!("`moved` blocks form a cycle that starts and ends at `{start}`");
             errors.push(Diagnostic::error(summary).at(&moved.span));
         }
     }

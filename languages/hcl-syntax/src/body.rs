@@ -361,7 +361,10 @@ fn json_blocks(
         let properties = properties(value, diagnostics);
         if properties.is_empty() && diagnostics.len() == reported {
             let error = Diagnostic::error(format!("missing label for a `{kind}` block"))
-                .with_detail("Add a property whose name is the label, or remove the block.");
+                .with_detail(
+                    "In JSON, write a block label as an object key, as in `{\"LABEL\": {...}}`. \
+                     Add the label, or remove the block.",
+                );
             diagnostics.push(error.at(value.span()));
         }
         for Attribute { name, expr } in properties {

@@ -137,7 +137,7 @@ fn parse_version(text: &str) -> Result<(Version, usize), String> {
     let numbers: Result<Vec<u64>, _> = numbers.split('.').map(str::parse).collect();
     let numbers = numbers.map_err(|_| invalid(" such as 1.2.3"))?;
     if numbers.len() > 3 {
-        return Err(invalid(": more than three components"));
+        return Err(invalid(": expected at most three numbers, as in 1.2.3"));
     }
     let component = |index: usize| numbers.get(index).copied().unwrap_or(0);
     let (pre, build) = rest.split_once('+').unwrap_or((rest, ""));

@@ -213,8 +213,7 @@ fn compile_into(
             .iter()
             .position(|found| found.name == resource);
         let position = at.map_or(Position::default(), |at| expanded.positions[at]);
-        let message =
-            format!("has no nested resource {member:?}, but another resource references it");
+        let message = format!("invalid reference: this resource has no nested resource {member:?}");
         collector.error(source, position, format!("resources.{resource}"), message);
     }
     if let (None, Some((at, message))) = (target, expanded.find_needed_output_error()) {

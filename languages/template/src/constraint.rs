@@ -39,7 +39,7 @@ fn describe_constraint(constraint: &Constraint) -> String {
             bounds(min.map(format_bound), max.map(format_bound))
         ),
         Constraint::Modulo { step, offset } => {
-            format!("modulo: {offset} more than a multiple of {step}")
+            format!("modulo: the value minus {offset} must be a multiple of {step}")
         }
         Constraint::AllowedValues(values) => {
             let values: Vec<String> = values.iter().map(ToString::to_string).collect();
@@ -70,7 +70,7 @@ pub(crate) fn describe_violation(
         }
         Err(reason) => Some(
             format!(
-                "{} cannot be checked against {}: {reason}",
+                "{} cannot be checked against the constraint {}: {reason}",
                 shown(),
                 words()
             )

@@ -27,7 +27,7 @@ const SECTIONS: &[&str] = &[
 const IGNORED_SECTIONS: &[(&str, &str)] = &[
     (
         "encrypted_param_names",
-        "members with an encryption key encrypt all stored data",
+        "Anneal encrypts all stored data if an encryption key is configured",
     ),
     (
         "event_sinks",

@@ -188,13 +188,15 @@ impl<'a> Evaluation<'a> {
                     self.known(self.lookup.reference_id(resource), resource, None)
                 }
                 _ => Err(EvaluateError::Body(
-                    "get_resource has no resource name".to_owned(),
+                    "internal error: a get_resource call is missing its resource name argument"
+                        .to_owned(),
                 )),
             },
             Function::GetAttr => match &arguments {
                 Value::List(parts) => self.attribute(parts),
                 _ => Err(EvaluateError::Body(
-                    "get_attr has no attribute name".to_owned(),
+                    "internal error: a get_attr call is missing its attribute name argument"
+                        .to_owned(),
                 )),
             },
             _ => function::apply(function, arguments, &self.limits).map_err(|message| {
@@ -210,7 +212,7 @@ impl<'a> Evaluation<'a> {
     fn attribute(&self, parts: &[Value]) -> Result<Value, EvaluateError> {
         let [Value::Text(resource), Value::Text(attribute), path @ ..] = parts else {
             return Err(EvaluateError::Body(
-                "get_attr has no attribute name".to_owned(),
+                "internal error: a get_attr call is missing its attribute name argument".to_owned(),
             ));
         };
         let whole = self.known(
@@ -394,7 +396,8 @@ mod tests {
         let error = evaluate(&body, &lookup).unwrap_err();
         assert_eq!(
             error.to_string(),
-            "/a/b: list_join: list items must be strings, maps or lists, not a number; quote it or convert it to a string with str_replace"
+            "/a/b: list_join: list items must be strings, maps or lists, not a number; quote the \
+             item or convert it to a string with str_replace"
         );
         let whole =
             br#"{"v":1,"value":{"$call":["digest",["md5",{"$call":["get_attr",["r","value"]]}]]}}"#;

@@ -105,7 +105,7 @@ fn version_date(value: NodeRef<'_>, reporter: &mut Reporter<'_>) -> Option<&'sta
         reporter.error(
             value,
             path,
-            "the version is empty; the latest is 2021-04-16",
+            "the template version is empty; the latest version is 2021-04-16",
         );
     }
     let version = reporter.text(value, path)?;

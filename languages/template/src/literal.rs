@@ -159,7 +159,10 @@ impl Reporter<'_> {
             return self.text(node, path);
         }
         let found = node.describe_type();
-        let message = format!("{found} is ignored here; quote the text to make it a string");
+        let message = format!(
+            "expected a string, so {found} is ignored here; quote the text to \
+             make it a string"
+        );
         self.warning(node, path, message);
         None
     }
@@ -174,7 +177,8 @@ impl Reporter<'_> {
             _ => !is_empty(node),
         };
         let found = node.describe_type();
-        let message = format!("expected true or false, but found {found}, which counts as {flag}");
+        let message =
+            format!("expected true or false, but found {found}; treating the value as {flag}");
         self.warning(node, path, message);
         flag
     }

@@ -134,7 +134,7 @@ impl Misread {
 
     /// Variant of [`Self::message`] for hidden values, which must not appear in messages.
     pub(crate) const HIDDEN_MESSAGE: &str =
-        "YAML changes this unquoted value; quote it to use it as a string";
+        "YAML does not read this unquoted value as literal text; quote it to use it as a string";
 
     /// Describes the source text and its YAML value.
     pub(crate) fn describe(&self) -> String {

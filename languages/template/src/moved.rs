@@ -34,10 +34,16 @@ pub(crate) fn moved<'t>(
             continue;
         };
         if declared.contains(old) {
-            let message = format!("{old} is still declared, so it is not moved");
+            let message = format!(
+                "{old} is still declared under `resources`, so this `moved` \
+                 entry is ignored"
+            );
             reporter.warning(entry.key, path, message);
         } else if let Some(other) = taken.insert(new, old) {
-            let message = format!("{other} is already moved to {new}");
+            let message = format!(
+                "{other} is already moved to {new}; two resources cannot be \
+                 moved to the same name"
+            );
             reporter.error(entry.value, path, message);
         } else {
             written.insert(old, (new, entry));

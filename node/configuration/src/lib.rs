@@ -94,7 +94,13 @@ impl Configurations {
         request: &ConfigurationRequest<'_>,
         is_display_only: bool,
     ) -> Result<Attempt<ConfigurationPlan>, SubmitError> {
-        let missing = || SubmitError::Argument("the request has no configuration".to_owned());
+        let missing = || {
+            SubmitError::Argument(
+                "the request does not include a Terraform \
+            configuration"
+                    .to_owned(),
+            )
+        };
         let configuration = request.header.configuration.as_ref().ok_or_else(missing)?;
         let host_directory = &self.settings.host_directory;
         request

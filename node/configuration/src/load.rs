@@ -46,7 +46,8 @@ fn input_source(source: &v1::VariableSource) -> Result<InputSource, Diagnostic> 
         Kind::File => Ok(InputSource::File(Source::new(name, text))),
         Kind::Flag => Ok(InputSource::Flag { name, text }),
         Kind::Unspecified => Err(Diagnostic::error(format!(
-            "the variable source `{name}` has no kind"
+            "invalid request: input `{name}` has no source type (environment variable, variable \
+             file or -var flag)"
         ))),
     }
 }

@@ -25,7 +25,7 @@ impl Failure {
             Self::Invalid(diagnostics) => {
                 earlier.extend(diagnostics);
                 if let Some(Exhausted::Steps(limit)) = budget::exhausted() {
-                    let summary = format!("the limit is {limit} steps");
+                    let summary = format!("evaluating a configuration is limited to {limit} steps");
                     let advice = "Raise the limit with --max-template-steps.";
                     earlier.push(Diagnostic::warning(summary).with_detail(advice));
                 }

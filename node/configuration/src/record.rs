@@ -98,7 +98,12 @@ impl Record {
         };
         let decoded = Self::decode(record).ok();
         let decoded = decoded.filter(|_| request.header.plan_id == Some(plan_id(record)));
-        let decoded = decoded.ok_or_else(|| stale("the record belongs to another plan"))?;
+        let decoded = decoded.ok_or_else(|| {
+            stale(
+                "the saved plan data is corrupt or belongs to \
+            another plan",
+            )
+        })?;
         if decoded.version != VERSION {
             return Err(stale("another version of Anneal created the plan"));
         }
@@ -198,7 +203,10 @@ impl Record {
     /// Returns why this plan differs from the `reviewed` plan, if the plans differ.
     pub(crate) fn difference(&self, reviewed: &Self) -> Option<String> {
         if self.is_directory_lost != reviewed.is_directory_lost {
-            return Some("the stack's working directory was lost or recovered".to_owned());
+            return Some(
+                "the stack's working directory was lost or recovered after the plan was created"
+                    .to_owned(),
+            );
         }
         let is_modified = |(path, digest): &(&String, &Vec<u8>)| {
             reviewed.files.get(*path).is_some_and(|it| it != *digest)
@@ -213,7 +221,9 @@ impl Record {
         let name = names.find(|name| !reviewed.allows(name, self.changes.get(*name)))?;
         let address = InstanceAddress::from_resource_name(name);
         let address = address.map_or_else(|| name.clone(), |it| it.to_string());
-        Some(format!("the planned change of {address} is now different"))
+        Some(format!(
+            "{address} now needs a different change than the plan shows"
+        ))
     }
 
     fn allows(&self, name: &String, now: Option<&Change>) -> bool {

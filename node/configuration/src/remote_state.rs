@@ -34,15 +34,18 @@ pub(crate) fn reject_pending(compiled: &Compiled) -> Result<(), Diagnostic> {
     pending.map_or(Ok(()), |resource| {
         let summary = "`terraform_remote_state` cannot depend on a managed resource";
         Err(Diagnostic::error(summary)
-            .with_detail("Remove the reference or the `depends_on` argument.")
+            .with_detail(
+                "Remove references to managed resources from this data source, \
+                 including those in `depends_on`.",
+            )
             .for_address(&resource.name))
     })
 }
 
 fn read_file(config: &Value, path: &str, host: &dyn Host) -> Result<Value, String> {
     let bytes = host.read_file(path)?.ok_or(
-        "The file does not exist, and no stack that you may view has replaced it. On a cluster, \
-         the file must be among the uploaded files.",
+        "The file does not exist, and no stack that you can view uses this state path. On a \
+         cluster, the file must be among the uploaded files.",
     )?;
     let stored = state_file::read_outputs(&bytes);
     let stored = stored.map_err(|error| format!("{}. {}", error.summary, error.detail))?;

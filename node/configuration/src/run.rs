@@ -307,7 +307,7 @@ impl Run<'_> {
             let count = kept.count();
             let noun = if count == 1 { "object" } else { "objects" };
             notes.push(format!(
-                "applying imports {count} {noun} from the state file."
+                "this plan imports {count} {noun} from the state file."
             ));
         }
         let Some(stack) = self.request.stack else {

@@ -25,13 +25,17 @@ pub(crate) fn read(
     }
     if configuration.destroy || !configuration.targets.is_empty() {
         let error = Diagnostic::error("cannot import a state file with -destroy or -target")
-            .with_detail("Import the whole state first.");
+            .with_detail(
+                "Import the whole state first, by running the command without -destroy \
+                and -target.",
+            );
         return Err(error.into());
     }
     let state = state_file::read(bytes, context)?;
     let tainted = state.resources.iter().filter(|(_, object)| object.tainted);
-    let advice = "Replace the object with `tofu apply`, or accept it with `tofu untaint`.";
-    refuse(tainted.map(|it| it.0), "is tainted", advice)?;
+    let advice =
+        "Replace the tainted object with `tofu apply`, or clear the taint with `tofu untaint`.";
+    refuse(tainted.map(|it| it.0), "the object is tainted", advice)?;
     Ok(state)
 }
 
@@ -45,12 +49,16 @@ pub(crate) fn check_complete(plan: &Plan) -> Result<(), Diagnostics> {
     let advice = "Check that the state file belongs to this directory. If so, declare the resource \
                   again, or add a `removed` block with `destroy = false`.";
     let undeclared = deleted.map(|change| &change.address);
-    refuse(undeclared, "is not in the configuration", advice)?;
+    refuse(undeclared, "the object is not in the configuration", advice)?;
     let objects = plan.prior_state.resources.keys();
     let managed = objects.filter(|it| it.resource.mode == ResourceMode::Managed);
     let advice = "Run `tofu apply` until the plan has no changes, and import the new state.";
     let deferred = managed.filter(|address| !plan.covers_instance(address));
-    refuse(deferred, "depends on values that are not known yet", advice)
+    refuse(
+        deferred,
+        "the object depends on values that are not known yet",
+        advice,
+    )
 }
 
 /// Refuses a plan that would create, update or replace an object.
@@ -85,8 +93,7 @@ fn refuse<'a>(
     advice: &'static str,
 ) -> Result<(), Diagnostics> {
     let errors = objects.map(|address| {
-        Diagnostic::error(format!("cannot import {address}: the object {reason}"))
-            .with_detail(advice)
+        Diagnostic::error(format!("cannot import {address}: {reason}")).with_detail(advice)
     });
     match errors.collect::<Diagnostics>() {
         errors if errors.is_empty() => Ok(()),

@@ -52,9 +52,9 @@ impl<'a> Stored<'a> {
         let unknown = self.managed().filter(|it| it.1.is_deletion_unknown);
         unknown.map(|(address, _)| {
             Diagnostic::warning(format!(
-                "no plan can cancel the deletion of {address}, because the outcome of the last \
-                 attempt is unknown: Anneal retries unless the stack is paused, and rejects an \
-                 apply that declares the object in the meantime"
+                "no plan can cancel the deletion of {address}, because the object may already \
+                 be gone. Let the deletion finish (resume the stack if it is paused) before you \
+                 declare the resource again"
             ))
         })
     }
@@ -149,14 +149,17 @@ pub(crate) fn applied_provider(instance: &StoredInstance) -> Option<ProviderInst
 
 fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
     let portable = PortableState::from_private(&instance.private);
-    let portable = portable.ok_or("the record is invalid")?;
+    let portable = portable.ok_or("the object's saved Terraform state cannot be decoded")?;
     let value = json::decode(&portable.attributes).map_err(|it| it.to_string())?;
     let record = InstanceRecord::parse(&instance.fragment);
     let declared = record.as_ref().and_then(InstanceRecord::provider_instance);
     let provider = declared.or_else(|| applied_provider(instance));
     let private = STANDARD.decode(&portable.private);
     Ok(StateObject {
-        provider: Arc::new(provider.ok_or("the object has no provider")?),
+        provider: Arc::new(provider.ok_or(
+            "the state does not record which provider manages the \
+            object",
+        )?),
         value,
         schema_version: portable.schema_version,
         private: private.map_err(|it| it.to_string())?,

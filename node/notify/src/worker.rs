@@ -51,11 +51,11 @@ pub(crate) type Updates = broadcast::Receiver<Arc<Update>>;
 
 #[derive(Debug, thiserror::Error)]
 enum Interruption {
-    #[error("the webhook was removed, or its records have changed")]
+    #[error("the webhook was removed, or its delivery queue was modified concurrently")]
     Outdated,
     #[error("cannot read events: {0}")]
     Storage(#[from] io::Error),
-    #[error("cannot commit the queue: {0}")]
+    #[error("cannot save the webhook's delivery queue: {0}")]
     Propose(#[from] ProposeError),
 }
 

@@ -80,7 +80,11 @@ fn check_user(user: &str) -> Result<(), String> {
     }
     let is_root = |part: &str| part == "root" || part.parse() == Ok(0_u32);
     if user.split(':').any(is_root) {
-        return Err("root is not isolated from the member: choose an unprivileged user".to_owned());
+        return Err(
+            "a namespace cannot run as root, because root can access the Anneal server's \
+            own data: choose an unprivileged user"
+                .to_owned(),
+        );
     }
     Ok(())
 }

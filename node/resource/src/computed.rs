@@ -260,7 +260,8 @@ impl ConfigSources<'_> {
         let invalid = |reason: String| ConfigError::Invalid(format!("{resource}: {reason}"));
         if dependents.len() > MAX_PROVIDER_CHAIN {
             return Err(invalid(format!(
-                "more than {MAX_PROVIDER_CHAIN} providers get their secrets from one another"
+                "the provider's secrets are read through a chain of more than {MAX_PROVIDER_CHAIN} \
+                 providers, which is not supported"
             )));
         }
         let definition = self.replica.read_then(

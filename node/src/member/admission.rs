@@ -101,8 +101,9 @@ impl AdmissionService {
                 Outcome::Member(id) if id > FOUNDER => return Ok(id),
                 Outcome::Member(_) => {}
                 other => {
-                    let reason =
-                        format!("unexpected outcome when allocating a member id: {other:?}");
+                    let reason = format!(
+                        "internal error: unexpected outcome when allocating a member id: {other:?}"
+                    );
                     return Err(ProposeError::Unavailable(reason));
                 }
             }

@@ -75,8 +75,9 @@ impl AuthLayer {
     /// the request's extensions.
     fn admit_grpc(&self, request: &mut Request<Body>) -> Result<Option<OpenCall>, Status> {
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
-        let connection = connection
-            .ok_or_else(|| Status::internal("the request has no connection information"))?;
+        let connection = connection.ok_or_else(|| {
+            Status::internal("internal error: the request has no connection information")
+        })?;
         let needs = required_access(request.uri().path());
         // Report an unknown method as unimplemented, because the client may be from a later
         // release.
@@ -142,8 +143,9 @@ impl AuthLayer {
     /// Fails if the caller is unauthenticated or lacks the role.
     pub(super) fn check_viewer(&self, request: &Request<Body>) -> Result<(), Status> {
         let connection = request.extensions().get::<ConnectionInfo>();
-        let connection = connection
-            .ok_or_else(|| Status::internal("the request has no connection information"))?;
+        let connection = connection.ok_or_else(|| {
+            Status::internal("internal error: the request has no connection information")
+        })?;
         let caller = self
             .authenticator
             .authenticate(connection, request.headers())?;
@@ -162,7 +164,8 @@ impl AuthLayer {
         request: &mut Request<Body>,
     ) -> Result<Option<OpenCall>, String> {
         let connection = request.extensions().get::<ConnectionInfo>().cloned();
-        let connection = connection.ok_or("the request has no connection information")?;
+        let connection =
+            connection.ok_or("internal error: the request has no connection information")?;
         let headers = request.headers_mut();
         headers.remove(FORWARDED_CREDENTIAL);
         let presented = headers

@@ -37,10 +37,14 @@ fn cause(reason: &HoldReason) -> String {
         HoldReason::Replacement {
             trigger: Some(trigger),
             ..
-        } => format!("drift or an automatic change of {trigger}"),
-        HoldReason::Replacement { .. } | HoldReason::Deletion => "not part of a plan".to_owned(),
+        } => format!("{trigger} drifted, or Anneal changed it without a plan"),
+        HoldReason::Replacement { .. } | HoldReason::Deletion => "no plan included this \
+            action"
+            .to_owned(),
         HoldReason::Cascade(dependency) => format!("{dependency} is being replaced"),
-        HoldReason::MassVanish => "many objects vanished at once".to_owned(),
-        HoldReason::RecurringDrift => "the drift keeps returning".to_owned(),
+        HoldReason::MassVanish => {
+            "many objects vanished at once, so recreating them needs approval".to_owned()
+        }
+        HoldReason::RecurringDrift => "the drift keeps returning after each repair".to_owned(),
     }
 }

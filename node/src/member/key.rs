@@ -27,20 +27,21 @@ impl fmt::Display for MissingKey {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let created = UNIX_EPOCH + Duration::from_millis(self.created_ms);
         let created = humantime::format_rfc3339_seconds(created);
-        write!(f, "the backup {} needs the encryption key ", self.backup)?;
-        if !self.key_id.is_empty() {
-            write!(f, "with id {} ", self.key_id)?;
-        }
-        write!(f, "that the cluster used at {created}")?;
-        match self.given_ids.is_empty() {
-            true => write!(f, ", but no key was given")?,
-            false => write!(f, ", but the given keys are: {}", self.given_ids.join(", "))?,
-        }
+        let id = match self.key_id.is_empty() {
+            true => String::new(),
+            false => format!(" with id {}", self.key_id),
+        };
+        let given = match self.given_ids.is_empty() {
+            true => "no key was given".to_owned(),
+            false => format!("the given keys are: {}", self.given_ids.join(", ")),
+        };
         write!(
             f,
-            ". Rotating the key does not re-encrypt backups. Pass that key with \
-             --encryption-key-file, --encryption-key-command or ANNEAL_ENCRYPTION_KEY; if you give \
-             several keys, one per line, each is tried"
+            "the backup {} needs the encryption key{id} that the cluster used at {created}, but \
+             {given}. Rotating the key does not re-encrypt backups. Pass the backup's key with \
+             --encryption-key-file, --encryption-key-command or ANNEAL_ENCRYPTION_KEY (to try \
+             several keys, give one per line)",
+            self.backup
         )
     }
 }

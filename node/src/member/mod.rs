@@ -112,7 +112,8 @@ pub enum MemberError {
     Certificates(#[from] TlsError),
     /// The data directory belongs to a different cluster than a configured peer does.
     #[error(
-        "the data directory belongs to cluster {own}, and {peer} is a member of cluster {found}"
+        "cluster mismatch: the data directory belongs to cluster {own}, but {peer} is a member \
+         of cluster {found}"
     )]
     OtherCluster {
         /// The cluster id stored in the data directory.
@@ -282,13 +283,13 @@ impl Member {
         let exchange_task = tokio::spawn(roster_exchange::run(context.clone()));
         context
             .replica
-            .supervise_finite("the roster exchange task", exchange_task);
+            .supervise_finite("the task that exchanges member addresses", exchange_task);
         let clones = tokio::spawn(clones::detect(context.clone()));
         context
             .replica
-            .supervise_finite("the cloned machine detection task", clones);
+            .supervise_finite("the task that detects duplicate host ids", clones);
         let presence = tokio::spawn(registration::run(context.clone(), identity));
-        let task_name = "the membership registration task";
+        let task_name = "the task that registers this member with the cluster";
         context.replica.supervise_finite(task_name, presence);
         let alarm_task = tokio::spawn(watch::run(context.clone(), tls.clone()));
         let task_name = "the alarm monitoring task";
@@ -307,7 +308,7 @@ impl Member {
         let renew = Arc::new(Notify::new());
         let encryption = context.encryption.clone();
         let reload_task = renew::run(tls, encryption, renew.clone(), context.stop.clone());
-        let task_name = "the certificate and key reload task";
+        let task_name = "the task that reloads certificates and keys";
         context
             .replica
             .supervise_finite(task_name, tokio::spawn(reload_task));

@@ -253,7 +253,8 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
     // fatal: such a member would learn from its peers that the cluster has been replaced.
     let why = "its cluster was re-bootstrapped from this directory";
     if let Err(error) = directory::close(&previous_dir, why) {
-        tracing::warn!(path = %previous_dir.display(), %error, "failed to mark the previous data directory as closed");
+        tracing::warn!(path = %previous_dir.display(), %error, "failed to mark the previous data \
+             directory as unusable");
     }
     summary.previous_dir = Some(previous_dir);
     Ok(summary)

@@ -219,9 +219,9 @@ fn configured_addresses(config: &Config) -> impl Iterator<Item = String> {
 /// Returns the error message for a member whose cluster was re-bootstrapped without it.
 fn left_behind_message(address: &str) -> String {
     format!(
-        "this cluster was re-bootstrapped from a backup or from another member's files, and \
-         {address} belongs to the new cluster, so this data directory is obsolete. Start \
-         this member with an empty data directory and --join {address}"
+        "this data directory is obsolete, because the cluster was re-bootstrapped from a backup \
+         or from another member's files. Start this member with an empty data directory and \
+         --join {address}"
     )
 }
 
@@ -404,7 +404,10 @@ async fn try_exchange(
         merged.map_err(|error| error.to_string())?;
         if peer.member_id == member_id {
             return Ok(match peer.process {
-                0 => Err("the member's release does not support roster exchange".to_owned()),
+                0 => Err(
+                    "the member runs a release that is too old to share its list of members"
+                        .to_owned(),
+                ),
                 _ => Ok(()),
             });
         }
@@ -440,9 +443,8 @@ pub(super) fn root_cause(status: &Status) -> String {
 /// been restored or recovered from its files.
 fn duplicate_cluster_message(new_member_address: &str) -> String {
     format!(
-        "{new_member_address} belongs to a cluster that was re-bootstrapped from this \
-         cluster's files, and only one of the two clusters may run. If this cluster is \
-         healthy, stop the other cluster and restart the original member with its previous \
-         data directory"
+        "{new_member_address} belongs to a restored copy of this cluster, and only one of the \
+         two clusters may run. If this cluster is healthy, stop the copy, then restart \
+         {new_member_address} with the data directory that it had before the restore"
     )
 }

@@ -182,7 +182,7 @@ fn register_state(context: &Context, registry: &mut Registry) {
     register_labelled(
         registry,
         ("engines", "lease"),
-        "Number of engines, by lease state as last recorded by a leader",
+        "Number of engines in each lease state",
         counts.engines,
     );
     register_gauge(
@@ -212,8 +212,7 @@ fn register_state(context: &Context, registry: &mut Registry) {
     register_seconds(
         registry,
         "queue_age_seconds",
-        "Longest time that an action has been at the head of a stack's ready queue, since \
-         this member first observed it",
+        "Longest current wait of a stack for its next action to start, as measured by this member",
         queue::age(replica).as_secs_f64(),
     );
     let alarms = context.replica.alarms().all().into_iter();

@@ -132,8 +132,8 @@ async fn check_members(context: &Context, unreachable_since: &mut BTreeMap<u64, 
         match belongs_to_other_cluster(replica.channels(), address, cluster_id).await {
             true => format!(
                 "member {id} is unreachable, and a member of another cluster is listening at \
-                 {address}: if it was started with an empty data directory by mistake, stop \
-                 it and restart it with --join"
+                 {address}: if that server was started with an empty data directory by mistake, \
+                 stop it and restart it with --join"
             ),
             false => format!(
                 "member {id} is unreachable: restart it, or replace it if it is permanently lost"
@@ -191,14 +191,14 @@ fn describe_key_mismatch(one: (u64, u64), other: (u64, u64)) -> Option<String> {
             "member {plaintext} stores secrets unencrypted, but member {encrypted} encrypts them"
         ),
         ((one, _), (other, _)) => format!(
-            "members {one} and {other} use different encryption keys, so neither key can \
-             decrypt the files and backups of both"
+            "members {one} and {other} use different encryption keys, so they cannot decrypt \
+             each other's files and backups"
         ),
     };
     Some(format!(
-        "{problem}. Use the same --encryption-key-file on all members, and restart any \
-         member that had none. During a key rotation, this alarm clears once all members \
-         have the new key"
+        "{problem}. Use the same --encryption-key-file on all members, and restart any member \
+         that was started without a key. During a key rotation, this alarm clears once all \
+         members have the new key"
     ))
 }
 

@@ -164,9 +164,9 @@ async fn restored_member_loses_no_data_when_it_starts_with_a_current_member() {
                 reason = second.failed() => reason,
                 // Catching up also counts as a pass. On a slow machine, a leader may contact the
                 // member before the member detects that its data is stale.
-                () = until_caught_up(&second) => "is older than what member".into(),
+                () = until_caught_up(&second) => "is missing writes that member".into(),
             };
-            assert!(reason.contains("is older than what member"), "{reason}");
+            assert!(reason.contains("is missing writes that member"), "{reason}");
             second.shutdown().await.unwrap();
         }
     }

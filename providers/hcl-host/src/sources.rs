@@ -103,7 +103,7 @@ impl<'a> Reader<'a> {
         // A bare carriage return does not end a line. In a file with such line endings, a leading
         // comment would silently hide all the content, so reject the file.
         if text.starts_with(['#', '/']) && text.trim_end().contains('\r') && !text.contains('\n') {
-            let error = unreadable(path, "the lines end in carriage returns");
+            let error = unreadable(path, "the file uses unsupported CR line endings");
             return Err(error.with_detail("Save the file with LF or CRLF line endings."));
         }
         Ok(Source::new(path.display().to_string(), text))

@@ -95,7 +95,7 @@ async fn list(call: &Call<'_>, query: &str) -> Result<Vec<Value>, Failure> {
     let path = format!("{}?{query}", ALARMS.path);
     match call.send(ServiceRequest::get(ALARMS.service, path)).await? {
         Value::Array(alarms) => Ok(alarms.into_iter().map(with_id).collect()),
-        _ => Err(malformed(&ALARMS, "the response is not a listing")),
+        _ => Err(malformed(&ALARMS, "the response is not a list of alarms")),
     }
 }
 

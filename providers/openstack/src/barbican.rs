@@ -59,7 +59,7 @@ pub(crate) async fn check_constraint(
     match response.and_then(ServiceResponse::into_optional_body) {
         Ok(Some(_)) => ConstraintCheck::Fits,
         Ok(None) => ConstraintCheck::Refused(format!(
-            "`{reference}` is not among Barbican's {}",
+            "`{reference}` was not found in Barbican's {}",
             collection.path
         )),
         Err(failure) => ConstraintCheck::NotKnown(failure.message),

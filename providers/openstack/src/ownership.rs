@@ -50,7 +50,7 @@ pub(crate) async fn objection(
     if let Some(field) = field
         && let (Some(was), Some(is)) = (reported[field].as_str(), object[field].as_str())
     {
-        let reason = || format!("its `{field}` differs, so it is another object with the same id");
+        let reason = || format!("the id now belongs to another object (`{field}` differs)");
         return Ok((was.trim() != is.trim()).then(reason));
     }
     // Allow the deletion if the ownership tag names this instance, or is unchanged since this
@@ -59,12 +59,16 @@ pub(crate) async fn objection(
     let reported_owner = owner(descriptor, reported);
     Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
-        Some(owner) => Some(format!("it is tagged as belonging to instance {owner}")),
+        Some(owner) => Some(format!(
+            "the object is tagged as belonging to instance {owner}"
+        )),
         // The object has no ownership tag. Allow the deletion if the object had no tag before
         // either, or if the cloud generated its ID. Generated IDs are never reused, so this is the
         // same object, and a user has merely removed the tag.
         None if reported_owner.is_none() || is_generated(descriptor, id) => None,
-        None => Some("it has no ownership tag, so it may be another object with that id".into()),
+        None => Some(
+            "the object has no ownership tag and may have been recreated outside this stack".into(),
+        ),
     })
 }
 

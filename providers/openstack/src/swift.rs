@@ -123,7 +123,7 @@ async fn read_container(call: &Call<'_>, name: &str) -> Result<Option<Value>, Fa
     if !headers.contains_key("x-container-object-count") {
         return Err(malformed(
             &CONTAINERS,
-            "the response describes no container",
+            "the response has no X-Container-Object-Count header",
         ));
     }
     let is_private = |name: &str| name == TAG_HEADER || name.contains("temp-url-key");
@@ -174,7 +174,11 @@ async fn create_container(
     let created = read_container(call, name).await;
     let lost = |message| Failure::unknown_outcome(FailureClass::Transient, message);
     let created = created.map_err(|failure| lost(failure.message))?;
-    created.ok_or_else(|| lost(format!("container `{name}` is not visible yet")))
+    created.ok_or_else(|| {
+        lost(format!(
+            "container `{name}` was created, but Swift does not return it yet"
+        ))
+    })
 }
 
 /// Sets the ownership tag and the other headers on a container that this call created. If Swift

@@ -240,8 +240,9 @@ impl Keystone {
         match auth::connect(&self.settings.without_scope()).await {
             Ok(connection) => {
                 let id = connection.description["user"]["id"].as_str();
-                id.map(str::to_owned)
-                    .ok_or_else(|| message("the token has no user".to_owned()))
+                id.map(str::to_owned).ok_or_else(|| {
+                    message("Keystone returned a token without a user id".to_owned())
+                })
             }
             Err(LoginError::Rejected(reason)) => {
                 let reason = message(reason);

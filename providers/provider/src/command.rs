@@ -260,7 +260,11 @@ impl Provider for CommandProvider {
             // case, assume that any declared `read` command is usable.
             Err(_) => properties.contains_key("read"),
         };
-        (!can_read).then(|| "it has no `read` command, so `create` will run again".to_owned())
+        (!can_read).then(|| {
+            "the resource has no `read` command to detect an existing object, so `create` will \
+             run even if the object already exists"
+                .to_owned()
+        })
     }
 
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
@@ -345,5 +349,5 @@ fn is_ours(ctx: &CallContext, spec: &CommandSpec) -> Result<bool, Failure> {
 }
 
 fn unknown_read_command() -> Failure {
-    Failure::cannot_tell("cannot read the object: its `read` command is not known")
+    Failure::cannot_tell("cannot read the object: no `read` command is stored for this resource")
 }

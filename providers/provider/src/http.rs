@@ -196,7 +196,9 @@ fn pointers(properties: &Values) -> Vec<(PropertyPath, &str)> {
 }
 
 fn unknown_spec_error() -> Failure {
-    Failure::cannot_tell("cannot read the object: its request settings are no longer known")
+    Failure::cannot_tell(
+        "cannot read the object: no URL or `read` request is stored for this resource",
+    )
 }
 
 /// Marks a failure as having no side effects. Used for reads, which never modify the object.

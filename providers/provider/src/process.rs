@@ -107,7 +107,8 @@ fn schema() -> TypeSchema {
         PropertySchema::new(
             "restart",
             &[Kind::String],
-            "When the supervisor restarts the process after it exits.",
+            "The restart policy, which determines whether the process is restarted after it \
+             exits.",
         )
         .words(&["never", "on_failure", "always"])
         .default("never"),

@@ -31,7 +31,9 @@ pub(crate) async fn connect_to_user(socket: &Path, uid: Option<u32>) -> io::Resu
     if let Some(uid) = uid
         && stream.peer_cred()?.uid() != uid
     {
-        return Err(io::Error::other("the socket belongs to another user"));
+        return Err(io::Error::other(
+            "the plugin's socket belongs to another Unix user",
+        ));
     }
     let mut stream = Some(TokioIo::new(stream));
     let once = tower::service_fn(move |_: Uri| {
@@ -142,6 +144,9 @@ mod tests {
         let _listener = tokio::net::UnixListener::bind(&socket).unwrap();
         let other = rustix::process::geteuid().as_raw() + 1;
         let error = connect_to_user(&socket, Some(other)).await.unwrap_err();
-        assert_eq!(error.to_string(), "the socket belongs to another user");
+        assert_eq!(
+            error.to_string(),
+            "the plugin's socket belongs to another Unix user"
+        );
     }
 }

@@ -25,8 +25,8 @@ const PATH_PROPERTIES: [(&str, &[&str]); 7] = [
     ("local_sensitive_file", &["filename", "source"]),
 ];
 
-const EXPLANATION: &str = "the provider would resolve it from `/`, not from the template's \
-                           directory. Use an absolute path";
+const EXPLANATION: &str = "the provider would resolve the path from `/`, not from the \
+                           template's directory. Use an absolute path";
 
 fn is_path_property(type_name: &str, property: &str) -> bool {
     let (type_name, _) = split_type_name(type_name);

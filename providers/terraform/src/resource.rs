@@ -198,7 +198,9 @@ impl Resource<'_> {
         // Fail if the provider upgraded a non-null state to null. A refresh that starts from a null
         // state would wrongly report the object as deleted.
         if upgraded.is_null() && state != "null" {
-            return Err(self.refused("cannot upgrade the stored state: the provider returned none"));
+            return Err(
+                self.refused("cannot upgrade the stored state: the provider returned a null state")
+            );
         }
         Ok(upgraded)
     }

@@ -253,7 +253,9 @@ impl SchemaCache {
         };
         let bytes = std::fs::read(self.folder.join(file)).map_err(|error| damaged(&error))?;
         if bytes.len() as u64 != *length {
-            return Err(damaged(&"a file has the wrong length"));
+            return Err(damaged(
+                &"a cached schema file does not have the size recorded in the index",
+            ));
         }
         let message = M::decode(&*bytes).map_err(|error| error.to_string())?;
         T::from_wire(&message)

@@ -21,7 +21,7 @@ messages! {
         /// The stack was paused or cancelled.
         ActionsStopped = "actions_stopped" => ("no new actions will start");
         /// The stack was resumed.
-        Resumed = "resumed" => ("actions can start again");
+        Resumed = "resumed" => ("no longer paused: work on resources continues");
         /// Deletion of the stack has started.
         Deleting = "deleting" => ("deleting all resources");
         /// The stack is being removed without deleting its objects.
@@ -41,7 +41,7 @@ messages! {
         /// A drift check found no differences.
         CheckPassed = "check_passed" => ("no drift detected");
         /// The stack's current revision was saved as a snapshot.
-        SnapshotTaken = "snapshot_taken" => ("the current revision was saved");
+        SnapshotTaken = "snapshot_taken" => ("the current revision was saved as a snapshot");
         /// A create or update succeeded; `remark` is a note from the provider.
         Applied { remark: Option<Text> } = "applied" => ("done{}", suffix("; ", remark));
         /// An existing object was imported instead of created.
@@ -49,7 +49,7 @@ messages! {
             => ("imported an existing object{}", suffix("; ", remark));
         /// The object that `external_id` references exists.
         ExternalObjectFound = "external_object_found"
-            => ("the external object exists and is only read");
+            => ("the external object exists; Anneal never modifies it");
         /// An object was deleted.
         InstanceDeleted { remark: Option<Text> } = "instance_deleted"
             => ("deleted{}", suffix("; ", remark));
@@ -67,28 +67,30 @@ messages! {
         /// The object is deleted before its replacement exists, although it has dependents.
         DeletedBeforeReplacement { dependent: Text, more: Option<u64> } = "deleted_before_replacement"
         => (
-            "deleted before its replacement, although still referenced by {dependent}{}",
+            "the object is deleted before its replacement is created, although still referenced \
+             by {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A removed resource is deleted early so that a dependency can be replaced.
         DeletedToUnblockDependency { dependent: Text, more: Option<u64> } = "deleted_to_unblock_dependency"
         => (
-            "deleted so that a dependency can be replaced, although still referenced by \
-             {dependent}{}",
+            "the object is deleted early so that a dependency can be replaced; this leaves a \
+             broken reference in {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A removed resource is deleted early because `resource` needs its name.
         DeletedToFreeName { resource: Text, dependent: Text, more: Option<u64> } = "deleted_to_free_name"
         => (
-            "deleted to free the name for {resource}, although still referenced by \
-             {dependent}{}",
+            "the object is deleted because {resource} needs its name, although it is still \
+             referenced by {dependent}{}",
             and_more(more.unwrap_or(0))
         );
         /// A replaced instance matches the template again and is back in use.
-        InstanceReused = "instance_reused" => ("reusing the previous instance");
+        InstanceReused = "instance_reused" => ("reusing the previous object, which matches the \
+                                                template again");
         /// A renamed resource keeps its object.
         Moved { previous_name: Text } = "moved"
-            => ("keeping the object created as {previous_name}");
+            => ("renamed from {previous_name}; the existing object is kept");
         /// The replacement could not be created, so the previous definition is recreated.
         RestoreStarted = "restore_started"
             => ("the replacement could not be created; restoring the previous definition");
@@ -101,10 +103,14 @@ messages! {
         ObjectLostWithHost { host: Text } = "object_lost_with_host" => ("host {host} is gone");
         /// Another instance has the same name; a refresh will determine the owner.
         NameDisputed { instance: u64 } = "name_disputed"
-            => ("instance {instance} is recorded under the same name");
+            => (
+                "another resource instance ({instance}) uses the same name; Anneal will refresh \
+                 the object to determine its owner"
+            );
         /// The object is gone; its name now belongs to another instance.
         NameTakenOver { instance: u64 } = "name_taken_over"
-            => ("instance {instance} was found under the same name");
+            => ("this object no longer exists: another resource instance ({instance}) now uses \
+                 its name");
         /// A refresh found that the interrupted action produced the expected object.
         RefreshedMatching = "refreshed_matching" => ("refreshed: exists and matches the template");
         /// A refresh found the object, but it differs from the template.
@@ -113,7 +119,8 @@ messages! {
         /// A refresh confirmed that the object does not exist.
         RefreshedAbsent = "refreshed_absent" => ("refreshed: does not exist");
         /// A refresh found no object, but the interrupted call may still create one.
-        RefreshedNotYetPresent = "refreshed_not_yet_present" => ("refreshed: does not exist yet");
+        RefreshedNotYetPresent = "refreshed_not_yet_present" => (
+            "refreshed: does not exist yet, but the interrupted call may still create it");
         /// A refresh found that a known object no longer exists.
         RefreshedGone = "refreshed_gone" => ("refreshed: no longer exists");
         /// An update found that the object no longer exists.
@@ -137,7 +144,7 @@ messages! {
         RetryRequested = "retry_requested" => ("retry requested");
         /// The resource will adopt the object that a lost cluster created for it.
         AdoptionScheduled = "adoption_scheduled"
-            => ("the object left by the lost cluster will be adopted");
+            => ("the existing object, created by a lost cluster, will be adopted");
         /// The resource will import an existing object.
         ImportScheduled { physical_id: Text } = "import_scheduled"
             => ("{physical_id} will be imported");
@@ -167,7 +174,10 @@ messages! {
             => ("resolved by an operator: removed from the state, not deleted");
         /// An operator assigned this object's name to another instance.
         ResolvedReassigned { instance: u64 } = "resolved_reassigned"
-            => ("resolved by an operator: the name belongs to instance {instance}");
+            => (
+                "resolved by an operator: the object with this name is managed by another \
+                 resource instance ({instance})"
+            );
         /// The resource received a signal.
         SignalReceived { id: Text } = "signal_received" => ("signal {id}");
         /// The action completes when the resource receives a signal.
@@ -213,11 +223,14 @@ messages! {
             => ("the resource must be replaced, but is protected: {reason}");
         /// The change requires replacing a dependent that must not be replaced.
         DependentProtected { dependent: Text, reason: Text } = "dependent_protected"
-            => ("the resource must be replaced, but its dependent {dependent} cannot be: {reason}");
+            => (
+                "the resource must be replaced, but its dependent {dependent} cannot be replaced: \
+                 {reason}"
+            );
         /// The previous definition cannot be restored.
         RestoreImpossible = "restore_impossible" => (
-            "cannot restore the previous definition: it references a resource that is no longer \
-             a dependency"
+            "cannot recreate the resource from its previous definition, which references a \
+             removed dependency"
         );
         /// The provider is still waiting for a signal after its own deadline.
         SignalOverdue = "signal_overdue" => ("still waiting for a signal after the deadline");
@@ -257,7 +270,7 @@ messages! {
         StillRequired { dependent: Text } = "still_required" => ("still required by {dependent}");
         /// The replaced object is deleted once its replacement has settled.
         WaitingForReplacement = "waiting_for_replacement"
-            => ("waiting for the replacement to settle");
+            => ("waiting for the replacement to be ready");
         /// The replaced instance must be deleted first.
         WaitingForPredecessor { instance: u64 } = "waiting_for_predecessor"
             => ("waiting for the replaced instance {instance} to be deleted");
@@ -266,13 +279,16 @@ messages! {
             => ("waiting for the tainted instance {instance} to be deleted");
         /// Another instance holds the name and must be deleted first.
         WaitingForName { instance: u64 } = "waiting_for_name"
-            => ("waiting for instance {instance}, which holds the name, to be deleted");
+            => ("waiting for instance {instance} to be deleted, because it uses the same name");
         /// A dependency in an unknown state must be refreshed first.
         WaitingForRefresh { instance: u64 } = "waiting_for_refresh"
-            => ("waiting for the required instance {instance} to be refreshed");
+            => ("waiting for a dependency (instance {instance}) to be refreshed");
         /// An interrupted call may still take effect.
         WaitingForLateEffect { remaining_ms: u64 } = "waiting_for_late_effect"
-            => ("an interrupted call may still take effect for {}", duration(*remaining_ms));
+            => (
+                "waiting {}, because an interrupted call may still take effect",
+                duration(*remaining_ms)
+            );
         /// An attempt failed and will be retried.
         BackingOff { attempts: u64, remaining_ms: u64 } = "backing_off"
             => ("retrying in {}, after attempt {attempts}", duration(*remaining_ms));
@@ -295,13 +311,13 @@ messages! {
         /// The resource's host has no live engine.
         HostUnavailable { host: Text } = "host_unavailable" => (
             "host {host} has no live engine: start a member on that host, or, if the host is \
-             permanently lost, run `anneal engine forget {host}` and change any placement that \
-             names it"
+             permanently lost, run `anneal engine forget {host}` and remove the host from any \
+             `placement` setting"
         );
         /// The outcome of an interrupted call is known only to a host with no live engine.
         CallHostUnavailable { action: Text, host: Text } = "call_host_unavailable" => (
-            "the {action} started on host {host}, which alone knows the outcome and has no live \
-             engine: start a member on that host, or, if the host is permanently lost, run \
+            "the outcome of the {action} is unknown, because it ran on host {host}, which has no \
+             live engine. Start a member on that host. If the host is permanently lost, run \
              `anneal engine forget {host}`"
         );
         /// No live engine on the resource's host supports its type.
@@ -346,10 +362,13 @@ messages! {
         );
         /// Deleting a stateful object needs approval.
         DeletionHeld = "deletion_held"
-            => ("deletion needs approval: no plan or submitted change asked for it");
+            => ("deletion needs approval: the deletion was not part of a plan or stack update");
         /// A stateful object must be replaced along with `dependency`, which needs approval.
         CascadeHeld { dependency: Text } = "cascade_held"
-            => ("replacement needs approval: must be deleted before {dependency} is replaced");
+            => (
+                "replacement needs approval: this resource must be deleted before {dependency} is \
+                 replaced"
+            );
         /// Many objects of one provider vanished at once, so recreating them needs approval.
         RecreationHeld = "recreation_held" => (
             "recreation needs approval: many objects of this provider vanished at once; check the \
@@ -420,7 +439,7 @@ messages! {
         DriftUnhealthy = "drift_unhealthy" => ("drifted (not repaired): the object is unhealthy");
         /// The object is marked unhealthy; the stack's next change replaces it.
         ReplacementDeferred = "replacement_deferred"
-            => ("marked for replacement by the stack's next change");
+            => ("marked for replacement during the next stack update");
         /// The object is marked unhealthy and is replaced as soon as possible.
         ReplacementPending = "replacement_pending" => ("marked for replacement");
     }

@@ -67,10 +67,10 @@ pub enum AssignRejection {
     Unknown,
     /// The resource's desired definition changed after the dispatcher chose this action and before
     /// the assignment was applied.
-    #[error("the resource's desired definition has changed")]
+    #[error("the resource's definition changed after the action was scheduled")]
     Superseded,
     /// The engine has expired or registered again.
-    #[error("the engine is not live under this incarnation")]
+    #[error("the engine's registration has expired or was replaced")]
     EngineNotLive,
     /// The engine accepts no new work.
     #[error("the engine is draining")]
@@ -88,7 +88,7 @@ pub enum AssignRejection {
     #[error("{0}")]
     Blocked(WaitReason),
     /// The item cannot be part of its chunk.
-    #[error("the action cannot be part of a chunk: {0}")]
+    #[error("the action cannot be batched with other actions: {0}")]
     NotInChunk(ChunkRejection),
 }
 
@@ -98,20 +98,20 @@ pub enum ChunkRejection {
     /// The action cannot be part of a batch. A batched action is assigned before its dependencies
     /// are ready. That is allowed for a resource's first create and for a simple in-place update
     /// (see `rules::chain`), but not for this action.
-    #[error("a chunk can only contain first creates, plain updates and deletes")]
+    #[error("only initial creates, in-place updates and deletes can be batched")]
     NotACreate,
     /// The resource type cannot be probed. If the engine dies, every action in its chunk has an
     /// unknown outcome, so only types that can be probed may be batched.
-    #[error("the provider cannot probe for objects")]
+    #[error("the provider cannot check whether an interrupted action took effect")]
     CannotProbe,
     /// A dependency outside the chunk is not settled.
-    #[error("a dependency is neither settled nor earlier in the chunk")]
+    #[error("the action must wait for a dependency to become ready")]
     Dependency,
     /// An instance outside the chunk still depends on the instance.
-    #[error("a dependent is outside the chunk")]
+    #[error("another resource still depends on this resource")]
     StillRequired,
     /// The chunk is already assigned to a different engine.
-    #[error("a chunk must be assigned to a single engine")]
+    #[error("all actions in a batch must run on the same engine")]
     AnotherEngine,
 }
 
@@ -184,7 +184,7 @@ pub enum Rejection {
     #[error("the request is older than {window_ms} ms")]
     RequestTooOld { window_ms: u64 },
     /// The staged change does not exist or is missing parts.
-    #[error("staged change {stage} has {present} of {expected} parts")]
+    #[error("the upload of change {stage} is incomplete: received {present} of {expected} parts")]
     StageIncomplete {
         stage: RequestId,
         /// Number of parts received.
@@ -194,7 +194,8 @@ pub enum Rejection {
     },
     /// The commit contains resources of its own, or is not a create, update or rollback.
     #[error(
-        "a staged change must be committed by a create, update or rollback that lists no resources"
+        "internal error: invalid request to commit an uploaded change: expected a create, \
+         update or rollback without additional resources"
     )]
     NotACommit,
     /// The engine has expired or registered again.
@@ -202,7 +203,7 @@ pub enum Rejection {
     EngineNotLive(EngineRef),
     /// The engine has registered again since this registration was sent, so `previous_incarnation`
     /// does not match. Holds the current incarnation, which is 0 if the member has no engine.
-    #[error("the engine has since registered as {0}")]
+    #[error("the registration request is outdated: the engine is already registered as {0}")]
     EngineChanged(EngineRef),
     /// The host cannot be forgotten while it has a live engine.
     #[error("host {0} still has a live engine")]
@@ -211,7 +212,7 @@ pub enum Rejection {
     #[error("host {0} not found")]
     HostNotFound(Text),
     /// The resource has no instance that needs an operator's decision.
-    #[error("no instance of resource {name} is on hold")]
+    #[error("resource {name} is not waiting for an operator's decision")]
     NotOnHold { name: Text },
     /// Another instance holds this physical id.
     #[error("physical id {physical_id} is held by another instance")]

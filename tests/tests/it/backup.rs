@@ -373,7 +373,7 @@ fn recovery_is_rejected_while_original_cluster_is_healthy() {
             let logs = [0, 1].map(|member| cluster.members[member].log());
             match logs
                 .iter()
-                .all(|log| log.contains("was re-bootstrapped from"))
+                .all(|log| log.contains("belongs to a restored copy"))
             {
                 true => Ok(()),
                 false => Err(logs.concat()),

@@ -38,8 +38,8 @@ fn missing_prerequisite_names_package_to_install() {
         run(&[("CC", "cc"), ("ROCKSDB_LIB_DIR", "/nowhere"), libclang]),
         (
             Some(1),
-            "Anneal can't be built without RocksDB in the directory that ROCKSDB_LIB_DIR names. On Debian: apt-get install \
-             librocksdb-dev\n"
+            "Anneal can't be built without the RocksDB library (not found in ROCKSDB_LIB_DIR). \
+             On Debian: apt-get install librocksdb-dev\n"
                 .into()
         )
     );

@@ -60,7 +60,7 @@ fn restore_revokes_tokens_unless_the_operator_keeps_them() {
     wait_for_whoami(&leaked, "is unknown or has been revoked");
 
     let output = restore(&mut cluster, "all", &["--keep-tokens"]);
-    assert!(output.contains("Revoke again"), "{output}");
+    assert!(output.contains("Tokens that you revoked"), "{output}");
     wait_for_whoami(&leaked, "");
 
     let typo = ["cluster", "restore", "backup", "--data-dir", "typo"];

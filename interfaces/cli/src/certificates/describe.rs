@@ -16,8 +16,11 @@ pub(crate) fn purpose(identity: &Identity) -> &'static str {
         _ if identity.is_authority => "a certificate authority",
         (true, true) => "for members (server and client authentication)",
         (false, true) => "for clients only",
-        (true, false) => "for servers only (members also need client authentication)",
-        (false, false) => "for neither servers nor clients",
+        (true, false) => {
+            "for servers only (a member certificate must also allow client \
+            authentication)"
+        }
+        (false, false) => "not valid for server or client authentication",
     }
 }
 
@@ -43,7 +46,7 @@ fn describe_role_uri(uri: &str) -> String {
     };
     match namespace {
         None if uri == MEMBER_URI => "cluster member".into(),
-        _ if !ROLES.contains(&role) => format!("{uri} (unknown to this release)"),
+        _ if !ROLES.contains(&role) => format!("{uri} (role unknown to this release)"),
         None => format!("{role} in all namespaces"),
         Some(namespace) => format!("{role} in namespace {namespace}"),
     }

@@ -40,8 +40,8 @@ impl CertificateSubject {
         let name = hosts.first().map(Host::to_string).unwrap_or_default();
         if name == CA_FILE_STEM {
             return Err(Failure::Usage(format!(
-                "{CA_FILE_STEM}.crt and {CA_FILE_STEM}.key are reserved for the CA; list \
-                 another name of this host first"
+                "{CA_FILE_STEM}.crt and {CA_FILE_STEM}.key are reserved for the CA; the files are \
+                 named after the first HOST argument, so put a different host name first"
             )));
         }
         Ok(Self {

@@ -19,11 +19,12 @@ use crate::follow::{CommittedChange, finish_with_goal, watch_before_delete};
 /// Arguments of `anneal down`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The inverse of `anneal up`. Without STACK, the stack name is derived from -f FILE, or \
-     from ./anneal.yaml if that file exists and --endpoints is set. Otherwise, the only \
-     stack in the namespace is deleted; in a cluster, the command first asks for confirmation, \
-     or prints a warning if there is no terminal. The command waits for the deletion to \
-     complete; use --wait=DURATION to limit the wait."
+    after_help = "The inverse of `anneal up`. Without STACK, the first rule that applies selects \
+        the stack:\n\n1. With -f FILE, the stack for that template.\n2. With --endpoints, the \
+        stack for ./anneal.yaml, if that file exists.\n3. The only stack in the namespace. In a \
+        cluster, you are asked to confirm (without a terminal, only a warning is \
+        printed).\n\nThe command waits for the deletion to complete; use --wait=DURATION to \
+        limit the wait."
 )]
 pub(crate) struct Down {
     /// Name of the stack
@@ -106,7 +107,10 @@ impl Down {
 async fn reject_configuration(session: &Session, stack: &StackName) -> Outcome {
     match session.client.show_stack(stack, Read::default()).await {
         Ok(shown) if !shown.language.is_empty() => Err(Failure::with_hint(
-            format!("stack {stack} is declared by a Terraform configuration; nothing was deleted"),
+            format!(
+                "stack {stack} is declared by a Terraform configuration, which `anneal down` \
+                does not support; nothing was deleted"
+            ),
             "run `anneal destroy` in the configuration's directory",
         )),
         _ => Ok(()),

@@ -132,7 +132,7 @@ fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) 
         ),
         Mismatch::Unrelated => format!(
             "warning: stack {stack} already exists, and may belong to another project\n  \
-             {file} deletes {deleted} of that stack{advice}\n  \
+             applying {file} deletes {deleted} from the existing stack{advice}\n  \
              to create a separate stack, run `anneal {verb} {name} -f {file}`"
         ),
     }

@@ -26,9 +26,10 @@ pub(crate) enum Secret {
     /// Create or rotate a secret, reading its value from standard input
     #[command(
         after_help = "The namespace's providers and commands receive each secret as an \
-        environment variable. TF_VAR_name also sets a Terraform variable, and PARAM_name sets a \
-        template's hidden parameter that has no default.\n\nExample:\n  anneal secret set \
-        AWS_SECRET_ACCESS_KEY --namespace web < key.txt"
+            environment variable. A secret named TF_VAR_x also sets the Terraform variable x. A \
+            secret named PARAM_x sets the template parameter x, if x is hidden and has no \
+            default.\n\nExample:\n  \
+            anneal secret set AWS_SECRET_ACCESS_KEY --namespace web < key.txt"
     )]
     Set(SecretName),
     /// List the names of the namespace's secrets

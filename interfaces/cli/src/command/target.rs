@@ -95,7 +95,7 @@ fn has_template_extension(name: &str) -> bool {
 /// Returns the failure for a template path that does not exist, with the closest existing name.
 fn missing_template(path: &str) -> Failure {
     let hint = did_you_mean(path, |it| it.to_str().is_some_and(is_template));
-    let other = "to use this name for a stack, also pass the template with -f FILE";
+    let other = "if you meant the argument as a stack name, also pass the template with -f FILE";
     let hint = hint.as_deref().unwrap_or(other);
     Failure::Usage(format!("template file {path} does not exist\n  {hint}"))
 }

@@ -326,7 +326,7 @@ impl SignedCertificate {
 
     fn print(&self, ctx: &CliContext, description: &str, next: &str) -> Outcome {
         let cap_note = if self.is_capped {
-            " (limited by the CA's expiry)"
+            " (a certificate cannot outlive its CA)"
         } else {
             ""
         };
@@ -425,7 +425,8 @@ fn ensure_same_kind(files: &CertificateFiles, subject: &CertificateSubject) -> O
                 files.certificate.display(),
                 describe::purpose(&other.identity)
             ),
-            "--renew replaces only a certificate of the same kind; choose another name or --dir",
+            "--renew cannot change a certificate's kind (member, client or CA); choose another \
+             name or --dir",
         )),
     }
 }

@@ -193,20 +193,20 @@ fn warn_about_missing_policies(grants: &[v1::Grant], namespaces: &[v1::Namespace
         return;
     }
     for grant in grants {
-        let (namespace, advice) = match (grant.role.as_str(), &grant.namespace) {
+        let (cause, advice) = match (grant.role.as_str(), &grant.namespace) {
             ("operator", None) => (
-                "any namespace".to_owned(),
-                "limit the role with --namespace",
+                "the token can use any namespace that has no policy".to_owned(),
+                "restrict the token to one namespace with --namespace",
             ),
             ("operator" | "admin", Some(name)) if restricted().all(|it| it.name != *name) => (
-                format!("namespace {name}"),
+                format!("the token can use namespace {name}, which has no policy"),
                 "set a policy with `anneal namespace set`",
             ),
             _ => continue,
         };
         output::note(&format!(
-            "warning: the token can use {namespace} without a policy, and can therefore run \
-             commands as the members' user: {advice}"
+            "warning: {cause}, so its holder can run commands as the OS user of the cluster \
+             members; {advice}"
         ));
     }
 }

@@ -26,10 +26,11 @@ const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
 /// Arguments of `anneal ui`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The printed URL signs one browser in with your identity (see `anneal whoami`). The URL \
-     can be used once and expires after five minutes. Every member serves the web UI at \
-     /ui/. With local state in ./.anneal, the UI is available until you press Ctrl-C, and other \
-     commands in that directory run their actions in the UI's process."
+    after_help = "The printed URL signs one browser in with your identity (see `anneal whoami`). \
+        The URL can be used once and expires after five minutes. Every member serves the web UI \
+        at /ui/. With local state in ./.anneal, the UI is available until you press Ctrl-C. \
+        Until then, `anneal ui` also acts as the server for other Anneal commands in that \
+        directory."
 )]
 pub(crate) struct Ui {
     /// Print the URL without opening a browser

@@ -29,15 +29,16 @@ use crate::submission::TemplateBundle;
 /// Arguments of `anneal up`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Without --endpoints, this command runs an embedded single-member cluster in ./.anneal \
-     and exits when the stack has converged. Submitting the same template again refreshes \
-     the existing resources and repairs any drift.\n\nUnlike `anneal apply`, this command does \
-     not ask for confirmation, unless the template would empty the stack or seems to belong to \
-     another project. Without a terminal, it prints a warning instead.\n\nPress Ctrl-C once to stop after the \
-     running actions finish; the next `anneal up` continues from there. Press Ctrl-C twice \
-     to exit immediately.\n\nWhen output is not a terminal, a progress line is printed every \
-     10 s. Setting --progress-interval (or ANNEAL_PROGRESS_INTERVAL) changes the interval \
-     and also enables progress with -o json, on standard error."
+    after_help = "Without --endpoints, this command runs an embedded single-member cluster in \
+        ./.anneal and exits when the stack has converged. Submitting the same template again \
+        refreshes the existing resources and repairs any drift.\n\nUnlike `anneal apply`, this \
+        command asks for confirmation only if the template declares no resources or seems to \
+        belong to another project. If there is no terminal for the prompt, the command prints a \
+        warning and continues.\n\nPress Ctrl-C once to stop after the running actions finish; \
+        the next `anneal up` continues from there. Press Ctrl-C twice to exit \
+        immediately.\n\nWhen output is not a terminal, a progress line is printed every 10 s. \
+        Setting --progress-interval (or ANNEAL_PROGRESS_INTERVAL) changes the interval and also \
+        enables progress with -o json, on standard error."
 )]
 pub(crate) struct Up {
     /// Name of the stack [default: the template's file name without its extension, or the directory

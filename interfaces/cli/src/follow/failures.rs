@@ -137,14 +137,15 @@ impl FailureReport {
         }
         if self.held > 0 {
             text.push_str(&format!(
-                "\n  to review and release the held actions, run: anneal stack approve {}",
+                "\n  to review the actions that need approval, run: anneal stack approve {}",
                 stack.name
             ));
         }
         if let Some(resource) = &self.on_hold {
             text.push_str(&format!(
-                "\n  check whether the object on hold exists, then run: anneal resource \
-                 resolve {} {} --absent or --present[=ID]",
+                "\n  \
+                 an action's outcome is unknown; check whether the resource's object exists, \
+                 then run: anneal resource resolve {} {} --absent or --present[=ID]",
                 stack.name,
                 shell_argument(resource)
             ));
@@ -249,7 +250,8 @@ mod tests {
             failures.text(&StackName::new("web")),
             "\n  a, b, c, d, e and 2 more (T): failed after 1 attempt: no such file\n  other \
              (T): failed: exit code 7\n    full\n  blind (T): on hold: nobody can look\n  \
-             check whether the object on hold exists, then run: anneal resource resolve web \
+             an action's outcome is unknown; check whether the resource's object exists, \
+             then run: anneal resource resolve web \
              blind --absent or --present[=ID]"
         );
     }

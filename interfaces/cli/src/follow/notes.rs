@@ -39,7 +39,8 @@ async fn note_unfinished_work(session: &Session, stack: &StackName) {
         _ => return,
     };
     output::note(&format!(
-        "note: no command is running in this directory, so no action is in progress; {}",
+        "note: no action is in progress, because with local state, actions run only while a \
+         command is running; {}",
         continuation_hint(stack, goal)
     ));
 }
@@ -48,7 +49,7 @@ async fn note_unfinished_work(session: &Session, stack: &StackName) {
 /// approval.
 pub(crate) fn note_held_actions(stack: &StackName) {
     output::note(&format!(
-        "note: to review and release the held actions, run: anneal stack approve {}",
+        "note: to review the actions that need approval, run: anneal stack approve {}",
         stack.name
     ));
 }

@@ -17,8 +17,9 @@ pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName
     }
     for (name, work) in unfinished_stacks(session, stack).await {
         output::note(&format!(
-            "warning: stack {name} {work}\n  \
-             with local state, that work continues while {stack} is changed\n  \
+            "warning: {work}\n  \
+             with local state, changing stack {stack} also resumes the actions of stack \
+             {name}\n  \
              to prevent this, first run: anneal stack pause {}",
             text::stack_arguments(&name)
         ));
@@ -39,8 +40,8 @@ pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackNam
     };
     Err(Failure::with_hint(
         format!(
-            "stack {name} {work}, which would continue with this command's environment; nothing \
-             was changed"
+            "{work}; nothing was changed. With local state, all stacks share one process, so \
+             this command would also resume stack {name}, possibly with the wrong credentials"
         ),
         format!(
             "finish that change first, or run: anneal stack pause {}",
@@ -56,7 +57,7 @@ async fn unfinished_stacks(session: &Session, stack: &StackName) -> Vec<(StackNa
     let stacks = session.client.list_stacks(None, true).all().await;
     let unfinished = stacks.unwrap_or_default().into_iter().filter_map(|other| {
         let name = StackName::within(&other.namespace, &other.name);
-        let work = pending_work(&other).filter(|_| name != *stack)?;
+        let work = pending_work(&name, &other).filter(|_| name != *stack)?;
         Some((name, work))
     });
     unfinished.collect()
@@ -64,25 +65,25 @@ async fn unfinished_stacks(session: &Session, stack: &StackName) -> Vec<(StackNa
 
 /// Describes the unfinished work that a running member would resume on `stack`. Returns `None` if
 /// the stack has no such work.
-fn pending_work(stack: &v1::Stack) -> Option<String> {
+fn pending_work(name: &StackName, stack: &v1::Stack) -> Option<String> {
     let counts = stack.counts.unwrap_or_default();
     let resources = |count| text::pluralize(count, "resource");
     let unsettled = counts.total.saturating_sub(counts.settled);
     match stack.status.as_str() {
         _ if stack.paused => None,
         "deleting" => Some(format!(
-            "has an unfinished deletion ({} left)",
+            "stack {name} has an unfinished deletion ({} left)",
             resources(counts.total)
         )),
         "converging" => Some(format!(
-            "has an unfinished change ({} pending, {} to delete)",
+            "stack {name} has an unfinished change ({} pending, {} to delete)",
             resources(unsettled),
             counts.unwanted
         )),
         // `unwanted` counts the resources to delete, and `held` counts the actions that await
         // approval. Deletions that await approval do not start on their own, so exclude them.
         "failed" if counts.failed > 0 || counts.unwanted > stack.held => Some(format!(
-            "has failed actions to retry ({} pending)",
+            "stack {name} has actions that failed and will be retried ({} pending)",
             resources(unsettled)
         )),
         _ => None,

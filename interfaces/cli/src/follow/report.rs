@@ -241,7 +241,7 @@ pub(crate) async fn report_reached(
             if stack.status == "converged" && !stack.reason.is_empty() {
                 out.flush()?;
                 output::note(&format!(
-                    "note: {}\n  for each resource's reason, run: anneal stack resources {}",
+                    "note: {}\n  for details on each resource, run: anneal stack resources {}",
                     text::indented(&with_addresses(&stack.reason), 2),
                     change.stack.name
                 ));
@@ -333,8 +333,9 @@ async fn report_detached(
     if goal == Goal::Deleted {
         let name = text::stack_arguments(stack);
         message.push_str(&format!(
-            "\n  to keep the remaining resources for now, run: anneal stack pause {name}\n  \
-             to keep them and stop managing them, run: anneal stack abandon {name} --wait"
+            "\n  to pause the deletion, run: anneal stack pause {name}\n  \
+             to keep the remaining objects and stop managing them, run: anneal stack abandon \
+             {name} --wait"
         ));
     }
     Err(Failure::GaveUp(message))

@@ -430,7 +430,7 @@ fn nesting_beyond_hard_limit_is_reported_as_not_configurable() {
         (
             "deep.yaml",
             yaml,
-            "properties and outputs are always limited to 126 levels",
+            "Properties and outputs are limited to 126 levels",
         ),
     ] {
         write(&directory, file, &text);

@@ -218,7 +218,7 @@ fn plan_and_console_name_the_state_that_they_do_not_use() {
     project.write("main.tf", "terraform {\n backend \"s3\" {}\n}");
     assert_contains(
         &project.run("plan -destroy", 0).stdout,
-        "the state in the backend",
+        "the state stored in the Terraform backend",
     );
 }
 

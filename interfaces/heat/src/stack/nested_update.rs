@@ -49,7 +49,9 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
             change
         }
         None if !parameters.is_empty() => {
-            return Err(unsupported("The nested stack of a group has no parameters"));
+            return Err(unsupported(
+                "Cannot set parameters on a nested stack that represents a resource group",
+            ));
         }
         None => {
             let current = group_template(&call.load_details(stack.clone()).await?.members);
@@ -102,7 +104,8 @@ fn take_parameters(body: &mut JsonObject, files: &[Text]) -> Result<JsonObject, 
                 Value::Object(values) if name == "parameters" => parameters.extend(values),
                 section if is_empty(&section) => {}
                 _ => {
-                    let reason = format!("A nested stack shares the root stack's {name:?}");
+                    let reason =
+                        format!("A nested stack cannot set the environment section {name:?}");
                     return Err(unsupported(&reason));
                 }
             }
@@ -132,7 +135,8 @@ fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     };
     files.iter().find(differs).map_or(Ok(()), |file| {
         let name = &file.name;
-        let reason = format!("A nested stack cannot change the root stack's file {name:?}");
+        let reason =
+            format!("File {name:?} belongs to the root stack; update the root stack to change it");
         Err(unsupported(&reason))
     })
 }
@@ -166,7 +170,8 @@ fn changed_members(current: &Value, wanted: &Value) -> Result<JsonObject, ApiErr
         }
         if json!(change).to_string().contains(MASK) {
             return Err(ApiError::bad_request(format!(
-                "resources.{name}: a changed value contains {MASK}; replace the mask with the secret"
+                "resources.{name}: a changed value contains {MASK}, the placeholder for a hidden \
+                 value; specify the actual value"
             )));
         }
         if !change.is_empty() {

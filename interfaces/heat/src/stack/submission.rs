@@ -163,7 +163,8 @@ pub(crate) fn take_environments(
     let find = |name: &String| {
         let file = by_name.get(name).copied().cloned();
         file.ok_or_else(|| {
-            let text = format!("environment_files: {name} was not found in files");
+            let text =
+                format!("environment_files: {name} was not found in the request's `files` map");
             ApiError::bad_request(text)
         })
     };

@@ -96,8 +96,8 @@ impl Migration<'_> {
     async fn snapshot_blocker(&self, name: &str, id: &str) -> Result<Option<String>, Error> {
         let listing = self.heat.part(name, id, "snapshots").await?;
         let has_snapshots = listing["snapshots"].get(0).is_some();
-        let reason = "the stack has snapshots, which are not moved, and which Heat deletes with \
-                      their backups when it abandons a stack; first delete the snapshots";
+        let reason = "the stack has snapshots, which cannot be moved to Anneal. Heat would delete \
+            them and their backups during the move; first delete the snapshots";
         Ok(has_snapshots.then(|| reason.to_owned()))
     }
 
@@ -111,7 +111,8 @@ impl Migration<'_> {
                 let errors = error.problems().iter();
                 let errors = errors.filter(|problem| problem.severity != "warning");
                 plan.blockers.extend(errors.map(checks::describe));
-                plan.blockers.push("Anneal rejects the template".to_owned());
+                plan.blockers
+                    .push("the template failed Anneal's validation".to_owned());
                 return Ok(());
             }
             Err(error) => return Err(error.into()),
@@ -210,7 +211,10 @@ impl Migration<'_> {
                 format!("see `anneal stack explain {name}`"),
             )),
             Ended::Gone | Ended::DeadlinePassed(_) => Err(Error::refused(
-                format!("{name} was removed from Anneal during the adoption"),
+                format!(
+                    "cannot finish the import: stack {name} was removed from Anneal while \
+                    its resources were being adopted"
+                ),
                 "",
             )),
         }
@@ -233,7 +237,8 @@ impl Migration<'_> {
             true => Ok(()),
             false => Err(Error::refused(
                 format!("{name} cannot be adopted: {}", plan.blockers.join("; ")),
-                "remove the cause, or adopt the saved export with `anneal stack adopt`",
+                "fix these problems and run the command again, or adopt the saved export with \
+                 `anneal stack adopt`",
             )),
         }
     }

@@ -99,7 +99,7 @@ async fn resumed_export_does_not_reclaim_a_stack_that_heat_has_adopted_and_updat
         stack.export["template"]["description"] = "edited in Heat".into();
     }
     let error = fixture.export(NAME).await.unwrap_err().to_string();
-    assert!(error.contains("may manage the objects"), "{error}");
+    assert!(error.contains("may manage the same objects"), "{error}");
     assert!(fixture.heat.has(NAME) && !fixture.has(NAME).await);
     assert!(fixture.backup_file(NAME).exists());
     fixture.stop().await;

@@ -88,10 +88,6 @@ struct Writer<'a> {
     links: Vec<(PathBuf, PathBuf)>,
 }
 
-fn invalid(name: &Path, reason: &str) -> io::Error {
-    io::Error::other(format!("the entry `{}` {reason}", name.display()))
-}
-
 fn descends(component: Component<'_>) -> bool {
     matches!(component, Component::Normal(_) | Component::CurDir)
 }
@@ -129,7 +125,12 @@ impl Writer<'_> {
                     self.link(&name, &entry.link_name()?.unwrap_or_default())?;
                 }
                 tar::EntryType::XGlobalHeader => {}
-                _ => return Err(invalid(&name, "is not a file, directory or symbolic link")),
+                _ => {
+                    return Err(io::Error::other(format!(
+                        "the entry `{}` is not a file, directory or symbolic link",
+                        name.display()
+                    )));
+                }
             }
         }
         Ok(())
@@ -141,11 +142,17 @@ impl Writer<'_> {
     fn place(&mut self, name: &Path) -> io::Result<PathBuf> {
         self.entries += 1;
         if self.entries > self.limits.entries {
-            let reason = format!("exceeds the limit of {} entries", self.limits.entries);
-            return Err(invalid(name, &reason));
+            return Err(io::Error::other(format!(
+                "the entry `{}` exceeds the limit of {} entries",
+                name.display(),
+                self.limits.entries
+            )));
         }
         if !name.components().all(descends) {
-            return Err(invalid(name, "leads out of the archive"));
+            return Err(io::Error::other(format!(
+                "the entry `{}` has a path that points outside the archive",
+                name.display()
+            )));
         }
         fs::create_dir_all(self.root.join(name.parent().unwrap_or(name)))?;
         Ok(self.root.join(name))
@@ -159,8 +166,11 @@ impl Writer<'_> {
         let allowed = self.limits.bytes - self.bytes;
         self.bytes += io::copy(&mut contents.take(allowed + 1), &mut file)?;
         if self.bytes > self.limits.bytes {
-            let reason = format!("exceeds the limit of {} unpacked bytes", self.limits.bytes);
-            return Err(invalid(name, &reason));
+            return Err(io::Error::other(format!(
+                "the entry `{}` exceeds the limit of {} unpacked bytes",
+                name.display(),
+                self.limits.bytes
+            )));
         }
         Ok(())
     }
@@ -178,7 +188,10 @@ impl Writer<'_> {
         if ascents >= name.components().filter(is_name).count()
             || !target.components().skip(ascents).all(descends)
         {
-            return Err(invalid(name, "is a link that leads out of the archive"));
+            return Err(io::Error::other(format!(
+                "the entry `{}` is a link that points outside the archive",
+                name.display()
+            )));
         }
         self.links.push((path, target.to_owned()));
         Ok(())
@@ -229,9 +242,12 @@ mod tests {
     fn escapes_and_oversized_archives_are_rejected() {
         let empty = ("a", Regular, "");
         let cases: [(&[_], &str); 7] = [
-            (&[("../x", Regular, "")], "leads out"),
-            (&[("a", Symlink, "..")], "leads out"),
-            (&[("a", Symlink, "."), ("b", Symlink, "a/..")], "leads out"),
+            (&[("../x", Regular, "")], "points outside"),
+            (&[("a", Symlink, "..")], "points outside"),
+            (
+                &[("a", Symlink, "."), ("b", Symlink, "a/..")],
+                "points outside",
+            ),
             (&[("a", Symlink, "."), ("a/b", Symlink, "..")], "exists"),
             (&[("a", Fifo, "")], "is not a file"),
             (&[("a", Regular, "123456"); 2], "10 unpacked bytes"),

@@ -126,7 +126,9 @@ impl Fetcher {
             Package::Directory(path) => return Err(format!("{path} is not a directory")),
             Package::Http(url) => match ArchiveUrl::parse(url)? {
                 Some(archive) => self.download_archive(&archive, to)?,
-                None if hops == 0 => return Err("the source redirects too often".to_owned()),
+                None if hops == 0 => {
+                    return Err("the module source has too many redirects".to_owned());
+                }
                 None => {
                     let location = self.runtime.block_on(ModuleClient::redirection(url));
                     let next = remote_source(&location.map_err(describe)?)?;
@@ -135,7 +137,11 @@ impl Fetcher {
                 }
             },
             Package::Registry { .. } => {
-                return Err("the server points to a registry instead of a package".to_owned());
+                return Err(
+                    "the server returned a registry address instead of a download location \
+                            for the module"
+                        .to_owned(),
+                );
             }
         }
         Ok(String::new())
@@ -173,10 +179,18 @@ fn newest_allowed(
 
 /// Parses a source address that a server has returned.
 fn remote_source(location: &str) -> Result<ModuleSource, String> {
-    let source = ModuleSource::parse(location)
-        .map_err(|reason| format!("the server points to an unusable source: {reason}"))?;
+    let source = ModuleSource::parse(location).map_err(|reason| {
+        format!(
+            "the server returned an invalid download location for the \
+            module: {reason}"
+        )
+    })?;
     match source.package {
-        Package::Directory(_) => Err("the server points to a local directory".to_owned()),
+        Package::Directory(_) => Err(
+            "the server returned a local directory instead of a download \
+            location for the module"
+                .to_owned(),
+        ),
         _ => Ok(source),
     }
 }

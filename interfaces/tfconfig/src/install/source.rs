@@ -51,7 +51,7 @@ impl ModuleSource {
         };
         let subdirectory = clean_path(&format!("./{inner}/{subdirectory}"));
         if subdirectory.split('/').next() == Some("..") {
-            return Err("the directory after `//` leads out of the package".to_owned());
+            return Err("the subdirectory after `//` points outside the module package".to_owned());
         }
         Ok(Self {
             package,
@@ -253,7 +253,7 @@ mod tests {
     fn invalid_addresses_are_rejected_with_a_reason() {
         for (written, reason) in [
             ("modules/a", "starts with ./"),
-            ("a/b/c//x/../..", "leads out of the package"),
+            ("a/b/c//x/../..", "points outside the module package"),
             ("git::--version", "not valid"),
             ("git::ext::true", "not valid"),
             ("git::ssh://-v/a", "not valid"),

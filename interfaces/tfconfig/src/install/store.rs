@@ -92,7 +92,8 @@ pub(super) fn find_subdirectory(package: &Path, subdirectory: &str) -> Result<Pa
         found.push(names.next().ok_or_else(missing)?);
         if names.next().is_some() {
             return Err(format!(
-                "`{subdirectory}` matches several entries of the package"
+                "the subdirectory pattern `{subdirectory}` matches several entries in the module \
+                 package, but must match exactly one"
             ));
         }
     }

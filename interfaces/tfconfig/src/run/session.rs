@@ -115,7 +115,7 @@ impl<'a> Session<'a> {
         // `backend` block that a wrapper tool generates.
         let has_backend = self.data_dir.join("terraform.tfstate").exists();
         if has_backend || config.root().module.backend.is_some() {
-            return Some("the state in the backend".into());
+            return Some("the state stored in the Terraform backend".into());
         }
         let file = match self.identity.workspace.as_str() {
             DEFAULT_WORKSPACE => "terraform.tfstate".to_owned(),
@@ -150,6 +150,6 @@ pub(super) fn ignored_arguments() -> impl Iterator<Item = Diagnostic> {
     .into_iter();
     names.filter(|name| setting(name).is_some()).map(|name| {
         Diagnostic::warning(format!("the environment variable {name} is ignored"))
-            .with_detail("Pass its flags on the command line.")
+            .with_detail("Pass the flags on the command line instead.")
     })
 }

@@ -73,8 +73,8 @@ pub(super) fn console(
     let (loaded, ..) = session.load(&host, false, diagnostics)?;
     let plugins = plugins(&loaded.config, diagnostics)?;
     diagnostics.extend(session.unused_state(&loaded.config).map(|state| {
-        Diagnostic::warning(format!("the console does not use {state}"))
-            .with_detail("The attributes of resources are unknown.")
+        Diagnostic::warning(format!("`anneal console` does not use {state}"))
+            .with_detail("Resource attributes evaluate to unknown values in this console.")
     }));
     conclude(diagnostics)?;
     let options = Options {

@@ -20,8 +20,7 @@ const MAX_BYTES: u64 = 256 << 20;
 const MAX_FILES: usize = 9_990;
 
 const IGNORE_FILE: &str = ".terraformignore";
-const IGNORE_HINT: &str =
-    "List the files that the configuration does not need in .terraformignore.";
+const IGNORE_HINT: &str = "To exclude files from the upload, list them in .terraformignore.";
 
 /// The signature that identifies a Terraform plan file, and its byte offset. A plan file is a zip
 /// archive whose first entry is named `tfplan`.
@@ -153,7 +152,10 @@ impl<'a> Selection<'a> {
         let within = boundaries.filter_map(|it| target.strip_prefix(it).ok());
         let Some(within) = within.min_by_key(|it| it.as_os_str().len()) else {
             let (link, target) = (link.display(), target.display());
-            let summary = format!("the link {link} leads out of the configuration, to {target}");
+            let summary = format!(
+                "the symbolic link {link} points to {target}, which is outside \
+                the configuration"
+            );
             let detail = "Replace the link with a copy, or list the link in .terraformignore.";
             return Err(Diagnostic::error(summary).with_detail(detail));
         };

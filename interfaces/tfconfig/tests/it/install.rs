@@ -250,12 +250,12 @@ fn failed_download_leaves_the_installed_module_intact() {
     let before = fixture.manifest();
     let checksum = format!("module.zip?checksum=sha256:{}", "0".repeat(64));
     for (path, reason) in [
-        ("escape.zip", "leads out of the archive"),
+        ("escape.zip", "points outside the archive"),
         ("damaged.zip", "cannot unpack"),
         ("missing.zip?token=hidden", "was not found"),
         ("module.zip//missing", "no directory `missing`"),
         ("module.tar.xz", "`xz` archives are not supported"),
-        ("loop", "redirects too often"),
+        ("loop", "too many redirects"),
         (&checksum, "`checksum` requires"),
     ] {
         let error = fixture.error(&url(path), None);

@@ -130,7 +130,7 @@ fn unreadable_files_are_rejected_with_the_reason() {
     for (bytes, reason) in [
         (b"\xff\xfe#\0".to_vec(), "encoded as UTF-16"),
         (b"\n# caf\xe9".to_vec(), "line 2 is not valid UTF-8"),
-        (b"# a\rlocals {}\r".to_vec(), "end in carriage returns"),
+        (b"# a\rlocals {}\r".to_vec(), "unsupported CR line endings"),
         (vec![b' '; MAX_SOURCE_BYTES + 1], "larger than 16 MiB"),
     ] {
         fs::write(&path, bytes).unwrap();

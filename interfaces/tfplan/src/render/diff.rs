@@ -107,8 +107,8 @@ impl<'a> Diff<'a> {
         }
         if let (Some(before), Some(after)) = (self.before, self.after) {
             match (before.marks().sensitive, after.marks().sensitive) {
-                (false, true) => notes.push("becomes sensitive"),
-                (true, false) => notes.push("is no longer sensitive"),
+                (false, true) => notes.push("the value becomes sensitive"),
+                (true, false) => notes.push("the value is no longer sensitive"),
                 _ => {}
             }
         }

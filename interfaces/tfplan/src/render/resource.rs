@@ -77,20 +77,20 @@ fn cause(reason: ActionReason) -> Option<&'static str> {
             "because the configuration has no such resource"
         }
         ActionReason::DeleteBecauseNoModule => {
-            "because the configuration has no such module instance"
+            "because its module instance is not in the configuration"
         }
         ActionReason::DeleteBecauseWrongRepetition => {
             "because count or for_each was added or removed"
         }
-        ActionReason::DeleteBecauseCountIndex => "because the index is not below count",
+        ActionReason::DeleteBecauseCountIndex => "because the index is out of range for count",
         ActionReason::DeleteBecauseEachKey => "because the key is not in for_each",
         ActionReason::DeleteBecauseEnabledFalse => "because lifecycle.enabled is false",
         ActionReason::DeleteBecauseNoMoveTarget => {
-            "because the configuration lacks the target of the move"
+            "because the resource was moved to an address that is not in the configuration"
         }
         ActionReason::ReadBecauseConfigUnknown => "because some arguments are not known yet",
         ActionReason::ReadBecauseDependencyPending => "because a dependency has pending changes",
-        ActionReason::ReadBecauseCheckNested => "to evaluate its check block again",
+        ActionReason::ReadBecauseCheckNested => "because the data source is in a check block",
     })
 }
 

@@ -46,7 +46,7 @@ pub(super) fn structured(printer: &mut Printer, label: &Label, diff: &Diff<'_>) 
         && (decoded.is_mapping() || decoded.is_sequence())
     {
         if decoded.symbol() != diff.symbol() {
-            notes.push("only the formatting changes");
+            notes.push("only the JSON formatting will change");
         }
         values::collection(
             printer,

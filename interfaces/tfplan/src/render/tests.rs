@@ -259,8 +259,8 @@ fn deposed_object_of_a_forgotten_resource_is_not_listed_as_destroyed() {
     };
     let text = text_with(&plan, Options::default());
     let (_, notes) = text.split_once("0 to destroy, 2 to forget.").unwrap();
-    assert!(notes.contains("and to be forgotten"), "{text}");
-    assert!(!notes.contains("still to be destroyed"), "{text}");
+    assert!(notes.contains("will be removed from the state"), "{text}");
+    assert!(!notes.contains("replacement will be destroyed"), "{text}");
 }
 
 #[test]

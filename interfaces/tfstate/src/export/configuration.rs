@@ -222,7 +222,7 @@ fn resource(objects: &[(InstanceAddress, &StoredObject)]) -> Result<Resource, Er
                 "cannot export {}: its objects belong to different provider configurations",
                 address.abs_resource()
             ),
-            "finish the apply, and export again",
+            "finish applying the configuration, then export the stack again",
         ));
     }
     let has_keys = providers.iter().any(|(_, key)| !key.is_none());

@@ -187,8 +187,8 @@ impl<'l> TreeBuilder<'l> {
                     .last_mut()
                     .expect("a key should have an enclosing map");
                 if std::mem::replace(&mut open.has_merge_key, true) {
-                    let message = "duplicate key \"<<\"; the later map takes precedence, unlike in \
-                     <<: [*first, *second]";
+                    let message = "duplicate key \"<<\"; both maps are merged, and the later map \
+                                   takes precedence";
                     self.add_warning(position, message.to_owned());
                 }
             }

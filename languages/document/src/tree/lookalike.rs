@@ -49,8 +49,9 @@ pub(super) fn find_lookalike(text: &str) -> Option<Lookalike> {
         })
     };
     let first = text.chars().next()?;
-    if let Some(name) = lookalike_space_name(first) {
-        let message = format!("found {name} before the value; indent with regular spaces only");
+    if let Some(space_character) = lookalike_space_name(first) {
+        let message =
+            format!("found {space_character} before the value; indent with regular spaces only");
         return lookalike(0, message, true);
     }
     if let Some((_, ends)) = TYPOGRAPHIC_QUOTES.iter().find(|(begin, _)| *begin == first)
@@ -69,7 +70,8 @@ pub(super) fn find_lookalike(text: &str) -> Option<Lookalike> {
     let last = text.chars().next_back()?;
     let name = lookalike_space_name(last)?;
     let message = format!(
-        "found {name} at the end of the string, where it becomes part of the value; remove it"
+        "found {name} at the end of the string; remove this invisible character, or it becomes \
+         part of the value"
     );
     lookalike(text.chars().count() - 1, message, false)
 }
@@ -87,10 +89,12 @@ fn find_after_indicator(text: &str) -> Option<Lookalike> {
     if !matches!((rest.next()?, indicator), ('-', "-") | (':', "colon")) {
         return None;
     }
-    let name = lookalike_space_name(rest.next()?)?;
+    let space_character = lookalike_space_name(rest.next()?)?;
     Some(Lookalike {
         offset: text[..indicator_offset].chars().count() + 1,
-        message: format!("found {name} after the {indicator}; replace it with a regular space"),
+        message: format!(
+            "found {space_character} after the {indicator}; replace it with a regular space"
+        ),
         breaks_layout: true,
     })
 }

@@ -98,7 +98,7 @@ impl Tree {
             }
             Err(json::JsonError::Other(mut error)) => {
                 error.message.push_str(
-                    "; a document of this size that starts with { must be valid JSON throughout",
+                    "; a large document that starts with `{` must be valid JSON, not YAML",
                 );
                 Err(error)
             }

@@ -80,7 +80,7 @@ const ERROR_EXPLANATIONS: [(&[&str], &str); 9] = [
     ),
     (
         &["while parsing node, found unknown anchor"],
-        "the alias (*) refers to an undefined anchor (&); quote it to use it as a string",
+        "the alias (*) refers to an undefined anchor (&); if the value is a string, quote it",
     ),
     (
         &[
@@ -258,9 +258,9 @@ impl<'a> YamlReader<'a> {
         let message = match explained {
             Some((_, explanation)) => (*explanation).to_owned(),
             None if info == TOO_MANY_BRACKETS && self.max_depth > MAX_BRACKET_DEPTH => format!(
-                "YAML supports at most {MAX_BRACKET_DEPTH} levels of brackets; JSON allows \
-                 more in parameters and metadata, but properties and outputs are always \
-                 limited to {} levels",
+                "YAML supports at most {MAX_BRACKET_DEPTH} levels of nested brackets. For deeper \
+                 parameters or metadata, write the file in JSON. Properties and outputs are \
+                 limited to {} levels in both formats",
                 anneal_definition::body::MAX_DEPTH
             ),
             None if info == TOO_MANY_BRACKETS => {
@@ -275,7 +275,7 @@ impl<'a> YamlReader<'a> {
                 "found a Markdown code fence; remove this line and the closing fence".to_owned()
             }
             None if info.starts_with("unexpected character") => {
-                format!("invalid YAML: {info}; quote it to use it as a string")
+                format!("invalid YAML: {info}; if the value is a string, quote it")
             }
             None => format!("invalid YAML: {info}"),
         };

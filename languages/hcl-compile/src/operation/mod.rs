@@ -76,8 +76,8 @@ pub(crate) enum Obstacle {
     /// The value cannot be computed until other changes are applied and the configuration is
     /// planned again. The string explains why.
     Deferred(String),
-    /// The value is ephemeral or write-only, and so must never be stored. The string describes the
-    /// unsupported usage for the error message.
+    /// The value is ephemeral or write-only, and so must never be stored. The string is the error
+    /// message.
     Transient(&'static str),
     /// The expression fails, or exceeds a limit.
     Invalid(Box<Diagnostic>),
@@ -85,10 +85,12 @@ pub(crate) enum Obstacle {
 
 impl Obstacle {
     pub(crate) const EPHEMERAL: Self = Self::Transient(
-        "an ephemeral value in a file function, a provider function or an undecided condition",
+        "ephemeral values are not supported in file functions, in provider functions, or in \
+         conditions that are evaluated during the apply",
     );
-    pub(crate) const WRITE_ONLY: Self =
-        Self::Transient("a write-only attribute within a value that is computed during the apply");
+    pub(crate) const WRITE_ONLY: Self = Self::Transient(
+        "a value that is computed during the apply cannot contain a write-only attribute",
+    );
 
     pub(crate) fn invalid(message: impl ToString) -> Self {
         Diagnostic::error(message.to_string()).into()
@@ -297,7 +299,11 @@ impl Scope for Machine {
     fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic> {
         let position = traversal.root.as_str().parse::<usize>().ok();
         let value = position.and_then(|position| self.values.get(position).cloned());
-        let value = value.ok_or_else(|| Diagnostic::error("a stored variable is not bound"))?;
+        let value = value.ok_or_else(|| {
+            Diagnostic::error(
+                "internal error: a compiled expression refers to an undefined variable",
+            )
+        })?;
         Ok(Resolved { value, consumed: 0 })
     }
 
@@ -326,7 +332,7 @@ impl Scope for Machine {
             }
             (Some(Operation::TypeOf), [value]) => Ok(type_of(value)),
             _ => Err(ProviderCallError::Unavailable(Diagnostic::error(
-                "a stored expression cannot call a provider function",
+                "internal error: a compiled expression calls a provider function",
             ))),
         }
     }

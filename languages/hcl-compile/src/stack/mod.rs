@@ -245,7 +245,7 @@ impl<'a> Compiler<'a> {
         for block in instances::with_dependents(self.plan, reasons.keys()) {
             let reason = reasons
                 .get(block)
-                .map_or("a dependency is deferred", String::as_str);
+                .map_or("a dependency is deferred to a later plan", String::as_str);
             if self.plan.covers(block) {
                 self.deferred.insert(block.clone(), reason.to_owned());
             }
@@ -368,11 +368,11 @@ impl<'a> Compiler<'a> {
 fn rejection(obstacle: Obstacle) -> Diagnostic {
     match obstacle {
         Obstacle::Deferred(reason) => Diagnostic::error(reason),
-        Obstacle::Transient(feature) => Diagnostic::error(format!("{feature} is not supported"))
-            .with_detail(
-                "Anneal would have to store the value. Pass the value directly to a write-only \
-             argument, a provider or a provisioner.",
-            ),
+        Obstacle::Transient(message) => Diagnostic::error(message).with_detail(
+            "Ephemeral and write-only values are never stored, so they cannot be used in \
+                 this expression. Pass the value directly to a write-only argument, a provider \
+                 or a provisioner.",
+        ),
         Obstacle::Invalid(error) => *error,
     }
 }
@@ -387,7 +387,12 @@ fn check_depth(depth: usize) -> Result<(), Diagnostic> {
 fn sorted(resources: Vec<CompiledResource>) -> Result<Vec<CompiledResource>, Diagnostic> {
     let by_name = order::by_name(&resources);
     let ranks = order::build_graph(&resources, &by_name).order();
-    let ranks = ranks.map_err(|_| Diagnostic::error("the resources depend on each other"))?;
+    let ranks = ranks.map_err(|_| {
+        Diagnostic::error(
+            "cannot order the resources, because their \
+         dependencies form a cycle",
+        )
+    })?;
     let mut resources: Vec<_> = resources.into_iter().map(Some).collect();
     Ok(ranks
         .into_iter()

@@ -171,9 +171,12 @@ impl<'a> Symbolic<'a> {
         let (time, random) = (self.effects.time, self.random_bytes(site, call));
         Ok(match name {
             "bcrypt" if call.expand_last => {
-                let error = Diagnostic::error("`bcrypt` with `...` cannot be applied");
+                let error = Diagnostic::error(
+                    "`bcrypt` does not support expanding a list into \
+                     arguments with `...`",
+                );
                 return Err(error
-                    .with_detail("Pass the arguments one by one.")
+                    .with_detail("Pass each argument separately, as in `bcrypt(var.password, 10)`.")
                     .at(&call.name.span)
                     .into());
             }
@@ -200,8 +203,8 @@ impl<'a> Symbolic<'a> {
     }
 }
 
-fn deferred(user: &str) -> Term {
+fn deferred(expression: &str) -> Term {
     Term::blocked(Obstacle::Deferred(format!(
-        "{user} needs a value that is not known until apply"
+        "{expression} needs a value that is not known until apply"
     )))
 }

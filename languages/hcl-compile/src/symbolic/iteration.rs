@@ -170,8 +170,11 @@ impl<'a> Symbolic<'a> {
             inner.level += 1;
             return match row(inner, variable(level, true), variable(level, false)) {
                 Err(Interruption::NeedsElements) => {
-                    let planned =
-                        self.planned(site, &collection, "a `for` expression with effects")?;
+                    let planned = self.planned(
+                        site,
+                        &collection,
+                        "a `for` expression that calls a file, provider or random function",
+                    )?;
                     match planned.known() {
                         Some(_) => self.iterate(site, planned, shape, row),
                         None => Ok(planned),

@@ -201,7 +201,10 @@ impl<'a> Symbolic<'a> {
         budget::credit_resource();
         let term = self.deeper(|| self.define(&self.site(module)?, symbol))?;
         if term.height() > MAX_HEIGHT {
-            let summary = format!("a value passes through more than {MAX_HEIGHT} operations");
+            let summary = format!(
+                "the expression is too complex: with its references expanded, it nests more than \
+                 {MAX_HEIGHT} operations"
+            );
             return Err(Diagnostic::error(summary).into());
         }
         self.named.borrow_mut().insert(key, term.clone());
@@ -218,6 +221,8 @@ impl<'a> Symbolic<'a> {
 }
 
 pub(crate) fn not_planned(address: &dyn std::fmt::Display) -> Diagnostic {
-    Diagnostic::error(format!("the plan does not cover `{address}`"))
-        .with_detail("This is a bug in Anneal.")
+    Diagnostic::error(format!(
+        "internal error: the plan does not cover `{address}`"
+    ))
+    .with_detail("This is a bug in Anneal.")
 }

@@ -13,7 +13,8 @@ use crate::evaluator::evaluate_nodes;
 use crate::operation::{AttributeRef, Hop, Obstacle, Operation};
 use crate::term::{Kind, Term, as_key};
 
-const MISSING_INPUT: &str = "a variable has no value, or a result is not in the state";
+const MISSING_INPUT: &str = "the value depends on an unset variable or on a resource attribute \
+     that is not in the state";
 
 /// A value and its origin.
 #[derive(Clone, Debug)]

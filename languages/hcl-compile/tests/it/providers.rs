@@ -169,5 +169,8 @@ fn ephemeral_path_in_a_provisioner_is_rejected() {
           provisioner \"local-exec\" {{ command = fileexists(var.set) }}
         }}"
     )));
-    assert!(error.contains("an ephemeral value in a file"), "{error}");
+    assert!(
+        error.contains("ephemeral values are not supported in file functions"),
+        "{error}"
+    );
 }

@@ -44,7 +44,9 @@ pub(crate) fn push_key<K>(segments: &mut [Segment<K>], key: K) -> Result<(), Add
             *slot = Some(key);
             Ok(())
         }
-        _ => Err(AddressError::new("a name can have only one instance key")),
+        _ => Err(AddressError::new(
+            "a resource or module in an address can have only one instance key, such as `[0]`",
+        )),
     }
 }
 
@@ -57,7 +59,7 @@ fn take_modules<K: Clone>(segments: &mut &[Segment<K>]) -> Result<Vec<Segment<K>
     {
         let [(_, None), call, rest @ ..] = *segments else {
             return Err(AddressError::new(
-                "`module` must be followed by a dot and the name of a module call",
+                "`module` must be followed by a dot and the module's name, as in `module.network`",
             ));
         };
         modules.push(call.clone());

@@ -62,7 +62,11 @@ impl Decoder {
         let mut blocks = content.blocks_of(kind);
         let first = blocks.next()?;
         for block in blocks {
-            let detail = format!("Only one is allowed, and the first is at {}.", first.span);
+            let detail = format!(
+                "Only one block of this type is allowed. The first \
+                 block is at {}.",
+                first.span
+            );
             self.error(&block.span, format!("duplicate `{kind}` block"), detail);
         }
         Some(first)
@@ -100,7 +104,8 @@ impl Decoder {
         let used: Vec<_> = [count, for_each, enabled].into_iter().flatten().collect();
         if let [first, second, ..] = used[..] {
             let summary = format!("`{}` and `{}` cannot be combined", first.name, second.name);
-            let detail = "Each of them determines the instances of the block. Remove one.";
+            let detail = "Both arguments control how many instances are created. Remove one of \
+                 them.";
             self.error(&first.name.span, summary, detail);
         }
         match (count, for_each, enabled) {
@@ -124,9 +129,9 @@ impl Decoder {
         if condition.traversals().is_empty() {
             self.error(
                 condition.span(),
-                "the condition refers to nothing",
-                "A condition without references checks nothing. Refer to a variable, a resource \
-                 or another object.",
+                "`condition` must refer to at least one object in the configuration",
+                "A constant condition always has the same result. Refer to the variable, resource \
+                 or other object that you want to check.",
             );
             return None;
         }

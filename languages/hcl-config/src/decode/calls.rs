@@ -63,7 +63,8 @@ impl Decoder {
             let local = &in_child.local;
             if in_child.key.is_some() {
                 let summary = "the left side of a `providers` entry cannot have an instance key";
-                let detail = "A module receives a single instance. Put the key on the right side.";
+                let detail = "Put the instance key after the `=` instead, as in `aws = \
+                     aws.by_region[each.key]`.";
                 self.error(&in_child.span, summary, detail);
             } else if !seen.insert(local.clone()) {
                 let summary = format!("provider `{local}` is passed twice");

@@ -106,8 +106,9 @@ impl Decoder {
                 expr.span(),
                 "`replace_triggered_by` requires a reference to a resource",
                 "Refer to a resource, an instance or an attribute. Indexes may use only \
-                 constants, `count.index` and `each.key`. To react to another value, make the \
-                 value the `input` of a `terraform_data` resource.",
+                 constants, `count.index` and `each.key`. To trigger replacement from any other \
+                 value, store the value in the `input` of a `terraform_data` resource and refer \
+                 to that resource.",
             );
         }
         is_valid.then_some(expr)

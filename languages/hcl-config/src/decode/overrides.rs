@@ -24,7 +24,11 @@ impl Decoder {
             }
             if matches!(kind, "moved" | "import" | "removed" | "check") {
                 let summary = format!("`{kind}` blocks are not allowed in override files");
-                self.error(&block.span, summary, "Move the block to a normal file.");
+                self.error(
+                    &block.span,
+                    summary,
+                    "Move the block to a file that is not an override file, such as main.tf.",
+                );
                 continue;
             }
             let identity = identity(block);
@@ -44,8 +48,9 @@ impl Decoder {
     pub(super) fn missing_base(&mut self, span: &Span, identity: &str) {
         self.error(
             span,
-            format!("nothing to override for `{identity}`"),
-            "An override file can change only declarations of the module's normal files.",
+            format!("cannot override `{identity}`: the module has no such declaration"),
+            "An override file can change only blocks and values that are already declared in one \
+             of the module's non-override files.",
         );
     }
 
@@ -88,7 +93,11 @@ impl Decoder {
 
     fn cannot_override(&mut self, span: &Span, name: &str) {
         let summary = format!("`{name}` cannot be overridden");
-        self.error(span, summary, "Change the original block instead.");
+        self.error(
+            span,
+            summary,
+            "Make this change in the original block, not in the override file.",
+        );
     }
 }
 

@@ -51,7 +51,8 @@ impl Decoder {
         let for_each = content.expr("for_each").cloned();
         if let (Some(for_each), None) = (&for_each, &alias) {
             let summary = "a provider with `for_each` requires an `alias`";
-            let detail = "The default configuration of a provider has exactly one instance.";
+            let detail = "A provider without an alias is the default configuration, which cannot \
+                 have multiple instances. Add an `alias`, or remove `for_each`.";
             self.error(for_each.span(), summary, detail);
         }
         let version = content.expr("version").and_then(|expr| {

@@ -27,7 +27,10 @@ impl Decoder {
         let detail = match [&from, &to].map(|target| target.resource().map(|it| it.mode)) {
             [Some(ResourceMode::Ephemeral), _] => "Ephemeral resources have no state to move.",
             [from_mode, to_mode] if from_mode == to_mode => return Some(Moved { from, to, span }),
-            _ => "The addresses must both be modules, or both be resources of the same mode.",
+            _ => {
+                "`from` and `to` must be of the same kind: two modules, two managed resources or \
+                 two data sources."
+            }
         };
         self.error(&span, format!("cannot move `{from}` to `{to}`"), detail);
         None
@@ -88,7 +91,7 @@ impl Decoder {
             {
                 self.error(
                     &provider.span,
-                    "an import cannot select another provider than its resource",
+                    "an `import` block must use the same provider as its target resource",
                     "Remove this argument. Set `provider` in the `resource` block, or \
                      `providers` in the `module` block.",
                 );
@@ -107,8 +110,8 @@ impl Decoder {
             self.warn(
                 &block.span,
                 "the `removed` block does not set `lifecycle.destroy`",
-                "The objects are forgotten, not deleted. To confirm this, add \
-                 `lifecycle { destroy = false }`.",
+                "Anneal will stop managing the resources without deleting them. To confirm this, \
+                 add `lifecycle { destroy = false }`.",
             );
         }
         let removed = Removed {
@@ -160,7 +163,7 @@ impl Decoder {
             self.warn(
                 &removed.span,
                 summary,
-                "They run only with `lifecycle.destroy = true`.",
+                "The provisioners run only if the block sets `lifecycle.destroy = true`.",
             );
         }
     }

@@ -70,7 +70,7 @@ impl Decoder {
             return &[];
         };
         expr.as_list().unwrap_or_else(|| {
-            let detail = "Write the elements in brackets. The list cannot be computed.";
+            let detail = "Write the list literally, as in `[a, b]`, instead of computing it.";
             self.error(
                 expr.span(),
                 format!("`{name}` must be a static list"),

@@ -81,7 +81,8 @@ impl Decoder {
     fn nested_data_source(&mut self, block: &Block) -> Resource {
         for name in block.body.names() {
             if matches!(name.as_str(), "count" | "for_each" | "lifecycle") {
-                let summary = format!("`{name}` is not allowed in the data source of a check");
+                let summary =
+                    format!("`{name}` is not allowed in a `data` block inside a `check` block");
                 let detail = "Move the data source out of the `check` block.";
                 self.error(&name.span, summary, detail);
             }

@@ -80,7 +80,8 @@ impl Decoder {
             self.error(edition.span(), "unsupported language edition", detail);
         }
         for experiment in self.list(content, "experiments") {
-            let detail = "Remove the experiment. `optional()` attributes need no experiment.";
+            let detail = "Remove the `experiments` argument. `optional()` attributes are always \
+                 available.";
             self.error(
                 experiment.span(),
                 "language experiments are not supported",
@@ -103,7 +104,8 @@ impl Decoder {
                 self.warn(
                     &required.span,
                     format!("provider {provider} is already required as `{other}`"),
-                    "Use a single name, and give additional configurations an `alias`.",
+                    "List the provider only once in `required_providers`. For a second \
+                     configuration, add a `provider` block with an `alias`.",
                 );
             }
             module.required_providers.insert(entry.name.name, required);

@@ -80,7 +80,7 @@ impl Decoder {
                 self.error(
                     validation.condition.span(),
                     format!("the condition does not refer to `var.{name}`"),
-                    "A validation must test the variable that contains the validation.",
+                    "The condition of a `validation` block must use the variable being validated.",
                 );
             }
         }
@@ -90,7 +90,7 @@ impl Decoder {
         let message = self.text(content, "deprecated")?;
         if message.trim().is_empty() {
             let span = content.expr("deprecated")?.span();
-            let detail = "Tell the users of the module how to migrate.";
+            let detail = "Set `deprecated` to a message that explains what to use instead.";
             self.error(span, "`deprecated` must not be empty", detail);
         }
         Some(message)

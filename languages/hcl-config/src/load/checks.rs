@@ -156,8 +156,9 @@ impl Checker<'_> {
             ),
             (false, Some(_)) => self.error(
                 span,
-                format!("provider `{local}` has no instances"),
-                "No `provider` block in this module has this alias and `for_each`. Remove the key.",
+                format!("provider `{local}` does not take an instance key"),
+                "This module does not declare the provider with `for_each`. Remove the `[...]` \
+                 index from the provider reference.",
             ),
             _ => {}
         }
@@ -171,10 +172,14 @@ impl Checker<'_> {
             && !own.traversals().is_empty()
         {
             self.report(
-                Diagnostic::warning("`for_each` is the same as in the provider"),
+                Diagnostic::warning(
+                    "this block and its provider use the same `for_each` expression, so removing \
+                     a key also removes the provider instance needed to delete that key's \
+                     resources",
+                ),
                 own.span(),
-                "Removing a key would also remove the provider instance that must delete the \
-                 objects. Give the provider a collection in which keys can stay longer.",
+                "Give the provider its own `for_each` collection. Remove a key from this block \
+                 first, apply, and then remove the key from the provider.",
             );
         }
     }
@@ -193,12 +198,16 @@ impl Checker<'_> {
             None => child.module.required_providers.contains_key(&local.name),
         };
         if let Some(block) = block.filter(|block| !block.is_empty()) {
-            let summary = format!("the module configures provider `{local}` itself");
+            let summary = format!(
+                "cannot pass provider `{local}`: the child module has its own \
+                 `provider` block for it"
+            );
             let detail = format!("Remove this entry, or the block at {}.", block.span);
             self.error(span, summary, detail);
         } else if expected != actual {
             let (expected, actual) = (expected.short(), actual.short());
-            let summary = format!("the module expects {expected} as `{local}`, not {actual}");
+            let summary =
+                format!("the module expects provider `{local}` to be {expected}, not {actual}");
             let detail = "Check the `source` in the `required_providers` of both modules.";
             self.error(span, summary, detail);
         } else if !is_declared {

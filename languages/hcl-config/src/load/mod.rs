@@ -188,7 +188,7 @@ impl Builder<'_> {
             let summary = format!("the configuration has more than {MAX_MODULES} module calls");
             (
                 summary,
-                "Use `for_each` instead of repeating calls, or split the configuration.",
+                "Use `for_each` instead of repeating `module` blocks, or split the configuration.",
             )
         } else {
             return Ok(());
@@ -238,8 +238,14 @@ impl Builder<'_> {
 fn ignored_settings(root: &Module) -> impl Iterator<Item = Diagnostic> {
     let backend = root.backend.as_ref().map(|block| &block.span);
     let blocks = [
-        (backend, "the backend is ignored"),
-        (root.encryption.as_ref(), "state encryption is ignored"),
+        (
+            backend,
+            "the backend is ignored, because Anneal stores state itself",
+        ),
+        (
+            root.encryption.as_ref(),
+            "the `encryption` block is ignored, because it applies only to OpenTofu's files",
+        ),
     ];
     blocks.into_iter().filter_map(|(span, summary)| {
         let detail = "Anneal does not read or write Terraform state.";
@@ -281,12 +287,14 @@ fn local_directory(
     let is_inside =
         |package| format!("{directory}/").starts_with(&format!("{}/", normalize(package)));
     if !package.is_none_or(is_inside) {
-        return Err(
-            Diagnostic::error("the source leads out of the downloaded package").with_detail(
-                "A downloaded module can call only local modules of its own package. If the \
-                 package is part of a larger repository, select the directory with `//`.",
-            ),
-        );
+        return Err(Diagnostic::error(
+            "the module's `source` path points outside the \
+                 downloaded package",
+        )
+        .with_detail(
+            "A relative `source` must stay inside the downloaded directory. To download a whole \
+             repository and use one of its directories, write `REPOSITORY//DIRECTORY`.",
+        ));
     }
     Ok(directory)
 }

@@ -66,8 +66,10 @@ impl<'a> StaticValues<'a> {
         let value = self.evaluate(expr, usage)?;
         let error = match convert(&value, &Type::String) {
             _ if value.contains_marks() => {
-                Diagnostic::error(format!("{usage} cannot be sensitive or ephemeral"))
-                    .with_detail("The value appears in messages and in the module manifest.")
+                Diagnostic::error(format!("{usage} cannot be sensitive or ephemeral")).with_detail(
+                    "The value would be exposed in messages and in the list of \
+                         installed modules.",
+                )
             }
             Ok(value) if value.is_known() => return Ok(value.as_str().map(str::to_owned)),
             Ok(_) => {
@@ -86,7 +88,9 @@ impl<'a> StaticValues<'a> {
                     "Variable `{name}` has no value. Set one with -var, -var-file or TF_VAR_{name}."
                 )
             }
-            None => "Functions such as `timestamp` and `uuid` have no value yet.".to_owned(),
+            None => "The value is needed before planning, when the results of functions \
+                 such as `timestamp` and `uuid` are not known yet."
+                .to_owned(),
         }
     }
 

@@ -165,7 +165,7 @@ fn downloaded_module_cannot_call_a_directory_outside_its_package() {
     ];
     let errors = errors(&files, &[]);
     assert!(
-        errors.contains("leads out of the downloaded package"),
+        errors.contains("points outside the downloaded package"),
         "{errors}"
     );
     assert!(errors.contains("in module.a"), "{errors}");

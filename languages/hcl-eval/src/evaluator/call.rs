@@ -211,7 +211,10 @@ fn no_success(failures: &[impl std::fmt::Display]) -> Diagnostic {
 
 fn unknown_function(name: &str) -> Diagnostic {
     let detail = match name.strip_prefix("core::").unwrap_or(name) {
-        "type" => "`type` is available only in the console, as the outermost call.".to_owned(),
+        "type" => {
+            "`type` is available only in the console, and cannot be nested in another expression."
+                .to_owned()
+        }
         "list" => "Write `tolist([...])` instead.".to_owned(),
         "map" => "Write `tomap({ ... })` instead.".to_owned(),
         name => closest(name, functions::names())

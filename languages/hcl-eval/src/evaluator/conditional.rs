@@ -105,13 +105,17 @@ fn mismatch(then: &Type, otherwise: &Type) -> String {
     while let Some(members) = conflicting_members(first, second) {
         (first, second) = members;
     }
-    let advice = "Give both results the same structure, or convert them with `tolist` or `tomap`.";
+    let advice = "Give both branches the same structure, or convert them with `tolist` or \
+         `tomap`.";
     let verb = if first == then { "is" } else { "contains" };
     match first.to_string() == second.to_string() {
-        true => format!("Each result {verb} a different kind of {first}. {advice}"),
+        true => format!(
+            "The true and false branches both use {first} values, but their elements do not \
+             match. {advice}"
+        ),
         false => format!(
-            "The true result {verb} a value of type {first}, where the false result has {second}. \
-             {advice}"
+            "The true branch {verb} a value of type {first}, but the false branch {verb} a value \
+             of type {second}. {advice}"
         ),
     }
 }

@@ -78,7 +78,9 @@ impl Evaluator<'_> {
             error.span.take_if(|own| own.source() != span.source());
             error.span.get_or_insert_with(|| span.clone());
             error.summary = "the expression failed for an element of a sensitive collection".into();
-            error.detail = "To see the reason, wrap the collection in `nonsensitive`.".into();
+            error.detail = "To see the hidden error message, wrap the collection in \
+                 `nonsensitive`."
+                .into();
         }
     }
 

@@ -148,7 +148,7 @@ fn parse(source: &Source, variables: &Value) -> Result<Expr, Diagnostic> {
 /// Extends an error from rendering `template` with the location of the function call that rendered
 /// the template. If the template itself is sensitive, returns a generic error instead.
 fn locate(error: &Diagnostic, arguments: &[Value], template: &Source, call: &Span) -> Diagnostic {
-    const NOTE: &str = "The template is rendered at ";
+    const NOTE: &str = "The template is rendered by the function call at ";
     if arguments[0].contains_marks() {
         return Diagnostic::error(HIDDEN).at(call);
     }
@@ -158,7 +158,7 @@ fn locate(error: &Diagnostic, arguments: &[Value], template: &Source, call: &Spa
         // text, which may come from a sensitive variable.
         error.span.take_if(|span| span.source() != template);
     }
-    // Replace any "rendered at" note from a nested template, so that the error reports only the
+    // Replace any "rendered by" note from a nested template, so that the error reports only the
     // outermost call.
     let (detail, _) = error.detail.split_once(NOTE).unwrap_or((&error.detail, ""));
     let detail = format!("{}\n{NOTE}{call}.", detail.trim_end());

@@ -92,7 +92,7 @@ fn templatefile_renders_with_unknown_and_sensitive_arguments() {
 fn error_names_both_the_template_and_the_call() {
     let error = console(r#"templatefile("untaken", {})"#).unwrap_err();
     let text = error.to_string();
-    for part in ["`missing`", "untaken:2:14", "rendered at test.tf:1:1"] {
+    for part in ["`missing`", "untaken:2:14", "function call at test.tf:1:1"] {
         assert!(text.contains(part), "{text}");
     }
 }

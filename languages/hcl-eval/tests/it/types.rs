@@ -43,7 +43,7 @@ fn invalid_types_are_explained() {
         ("list(optional(string))", "only an object's attribute"),
         ("tuple(string)", "a list of types"),
         ("object([string])", "a map of types"),
-        ("object({ \"a\" = string })", "a plain name"),
+        ("object({ \"a\" = string })", "an identifier without quotes"),
         ("object({ a = string, a = number })", "twice"),
         ("object({ a = optional() })", "takes a type"),
         ("object({ a = optional(number, \"x\") })", "does not fit"),

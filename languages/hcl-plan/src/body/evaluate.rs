@@ -158,8 +158,12 @@ impl<'a> Evaluator<'a> {
         }
         let is_stored = self.storage == Storage::Persistent && !argument.write_only;
         if is_stored && value.deep_marks().ephemeral {
-            return Err(error(format!("`{name}` cannot take an ephemeral value"))
-                .with_detail("The value would be stored. Use a write-only argument instead."));
+            return Err(
+                error(format!("`{name}` cannot take an ephemeral value")).with_detail(
+                    "This argument is saved in the state, which must not contain ephemeral \
+                     values. Use a write-only argument instead.",
+                ),
+            );
         }
         Ok(value)
     }

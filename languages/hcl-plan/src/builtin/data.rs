@@ -49,7 +49,10 @@ pub(super) fn import(request: &ImportRequest) -> Response<ProviderObject> {
 pub(super) fn move_state(request: &MoveRequest) -> Response<ProviderObject> {
     if request.source_type != "null_resource" {
         let summary = format!("cannot move `{}` to `terraform_data`", request.source_type);
-        return Response::error(summary, "Only `null_resource` can be converted.");
+        return Response::error(
+            summary,
+            "Only a `null_resource` can be moved to `terraform_data`.",
+        );
     }
     let source = |name| attribute(&request.source.value, name);
     let triggers = source("triggers");

@@ -67,7 +67,7 @@ impl Providers for WithBuiltin<'_> {
     ) -> Result<Option<Arc<Schema>>, String> {
         match provider.is_builtin() {
             true if *provider != ProviderAddress::builtin() => {
-                Err("no such provider is built in".to_owned())
+                Err("unknown built-in provider".to_owned())
             }
             true => Ok(schemas::resource_schema(mode, type_name).map(Arc::new)),
             false => self.0.resource_schema(provider, mode, type_name),

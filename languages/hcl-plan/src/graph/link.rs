@@ -209,8 +209,11 @@ impl Linker<'_, '_> {
             } else if let [StepKind::Attr(name)] = &steps[..]
                 && (ty.schema.block.attributes.get(&**name)).is_some_and(Attribute::is_read_only)
             {
-                let warning = Diagnostic::warning(format!("ignoring `{name}` has no effect"))
-                    .with_detail("Only the provider sets this attribute.");
+                let warning = Diagnostic::warning(format!(
+                    "listing `{name}` in `ignore_changes` \
+                     has no effect"
+                ))
+                .with_detail("Only the provider sets this attribute.");
                 self.push(warning.at(span), names);
             }
         }
@@ -230,8 +233,11 @@ impl Linker<'_, '_> {
             .iter()
             .filter(|it| self.graph.selects_part(names.module, it))
         {
-            let error = Diagnostic::error("`depends_on` accepts only whole objects")
-                .with_detail("Remove the attribute from the reference.");
+            let error = Diagnostic::error(
+                "`depends_on` must refer to a whole resource or module, \
+                 not to an attribute",
+            )
+            .with_detail("Remove the attribute from the reference.");
             self.push(error.at(&traversal.span()), names);
         }
     }

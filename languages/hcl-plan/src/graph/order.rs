@@ -76,8 +76,8 @@ impl Graph<'_> {
         let (first, span) = self.describe(cycle[0]);
         let mut error = Diagnostic::error(format!("dependency cycle: `{first}` depends on itself"))
             .with_detail(format!(
-                "{} -> {first}. A reference creates a dependency even in a conditional branch \
-                 that is not taken.",
+                "The cycle is {} -> {first}. A reference creates a dependency even in a \
+                 conditional branch that is not taken.",
                 names.join(" -> ")
             ));
         error.span = span.cloned();

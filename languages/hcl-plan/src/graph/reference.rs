@@ -69,19 +69,18 @@ impl Graph<'_> {
     }
 
     fn lookup_resource(&self, module: ModuleId, traversal: &Traversal) -> Lookup {
-        let (mode, type_name, consumed) =
-            match traversal.root.as_str() {
-                "data" => (ResourceMode::Data, attribute(traversal, 0)?, 2),
-                "ephemeral" => (ResourceMode::Ephemeral, attribute(traversal, 0)?, 2),
-                "resource" => (ResourceMode::Managed, attribute(traversal, 0)?, 2),
-                root if traversal.attr(0).is_none() => {
-                    return Err(Diagnostic::error(format!("unknown name `{root}`")).with_detail(
-                    "A reference has a prefix, as in `var.NAME`, `local.NAME` or `TYPE.NAME`. \
-                     Put a string in double quotes.",
+        let (mode, type_name, consumed) = match traversal.root.as_str() {
+            "data" => (ResourceMode::Data, attribute(traversal, 0)?, 2),
+            "ephemeral" => (ResourceMode::Ephemeral, attribute(traversal, 0)?, 2),
+            "resource" => (ResourceMode::Managed, attribute(traversal, 0)?, 2),
+            root if traversal.attr(0).is_none() => {
+                return Err(Diagnostic::error(format!("unknown name `{root}`")).with_detail(
+                    "A reference has a prefix, as in `var.NAME`, `local.NAME` or `TYPE.NAME`. If \
+                     you meant a string, put it in double quotes.",
                 ));
-                }
-                root => (ResourceMode::Managed, root, 1),
-            };
+            }
+            root => (ResourceMode::Managed, root, 1),
+        };
         let name = attribute(traversal, consumed - 1)?;
         let symbols = &self.modules[module];
         if let Some(id) = symbols.resources.get(&(mode, type_name, name)) {
@@ -185,12 +184,16 @@ pub(super) fn check_steps<'s>(
                 })?
             }
             (Type::Set(_), _) => {
-                let problem = format!("has a set in `{parent}`, whose elements have no index");
+                let problem =
+                    format!("has an attribute `{parent}` of type set, and sets cannot be indexed");
                 return Err((problem, String::new()));
             }
             (Type::List(_), StepKind::Attr(_)) => {
                 let hint = format!("Select an element, as in `{parent}[0]{step}`.");
-                return Err((format!("has a list in `{parent}`"), hint));
+                return Err((
+                    format!("has a list attribute `{parent}`, which requires an index"),
+                    hint,
+                ));
             }
             (Type::List(element) | Type::Map(element), _) => element,
             _ => break,
@@ -214,7 +217,7 @@ pub(crate) fn unavailable_name(traversal: &Traversal) -> Diagnostic {
 fn attribute(traversal: &Traversal, position: usize) -> Result<&str, Diagnostic> {
     traversal.attr(position).ok_or_else(|| {
         Diagnostic::error(format!("incomplete reference `{traversal}`"))
-            .with_detail("A name must follow after a dot, as in `var.NAME`.")
+            .with_detail("Add a dot and a name, as in `var.NAME`.")
     })
 }
 

@@ -208,7 +208,7 @@ fn message(text: &Value) -> String {
             "The message is hidden because it contains a sensitive value."
         }
         Some(text) => text.trim(),
-        None => "The message is not known until apply.",
+        None => "The condition's `error_message` is not known until apply.",
     };
     message.to_owned()
 }

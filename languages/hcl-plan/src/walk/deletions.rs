@@ -172,8 +172,8 @@ impl<'a> Walk<'a> {
         let found = candidates.find_map(|key| self.providers.get(&key));
         found.cloned().ok_or_else(|| {
             Diagnostic::error(format!("`{stored}` is no longer configured")).with_detail(
-                "The provider is needed to delete the object. Restore its configuration, and \
-                 remove the configuration after the object is deleted.",
+                "The provider is needed to delete this resource. Restore the `provider` block, and \
+                 keep it until the resource has been deleted.",
             )
         })
     }

@@ -159,8 +159,8 @@ fn target(
 fn invalid_id(import: &Import) -> Diagnostic {
     Diagnostic::error("invalid import id")
         .with_detail(
-            "The id is a non-empty string that is known during the plan, and is neither sensitive \
-             nor ephemeral.",
+            "The import `id` must be a non-empty string that is known during the plan, and must \
+             not be sensitive or ephemeral.",
         )
         .at(import.id.span())
 }

@@ -160,7 +160,11 @@ fn provider_key(value: Value, span: &Span) -> Result<InstanceKey, Diagnostic> {
     let key = convert(&value, &Type::String).ok();
     let key = key.as_ref().filter(|key| !key.contains_marks());
     let text = key.and_then(Value::as_str).ok_or_else(|| {
-        Diagnostic::error("a provider's key must be a known string that is not sensitive").at(span)
+        Diagnostic::error(
+            "the instance key of a provider must be a non-sensitive string \
+             that is known during the plan",
+        )
+        .at(span)
     })?;
     Ok(InstanceKey::String(text.into()))
 }

@@ -36,8 +36,10 @@ impl Walk<'_> {
         }
         if !self.options.targets.is_empty() {
             self.report.push(
-                Diagnostic::warning("the plan is limited by -target")
-                    .with_detail("Changes to other resources and outputs may be missing."),
+                Diagnostic::warning("the plan is limited by -target").with_detail(
+                    "The plan may omit changes to resources and outputs that are not \
+                         targeted.",
+                ),
             );
         }
         for target in &self.options.targets {
@@ -60,9 +62,11 @@ impl Walk<'_> {
         for address in &self.options.replace {
             let keys = self.plan.resource_keys.get(&address.abs_resource());
             if self.plan.deferred.contains_key(&address.config_resource()) {
-                let summary =
-                    format!("-replace={address} has no effect, because the instance is deferred");
-                let hint = "Repeat the option after this plan is applied.";
+                let summary = format!(
+                    "-replace={address} has no effect, because the resource is deferred to a \
+                         later plan"
+                );
+                let hint = "Apply this plan first, then plan again with the same -replace option.";
                 self.report
                     .push(Diagnostic::warning(summary).with_detail(hint));
             } else if keys.is_none_or(|keys| keys.binary_search(&address.key).is_err()) {

@@ -174,8 +174,10 @@ fn output_value(output: &Output, scope: &InstanceScope<'_>) -> Result<Value, Dia
         charge_traversal(&value, output.value.span())?;
     }
     if marks.ephemeral && !output.ephemeral {
-        return Err(error("an ephemeral")
-            .with_detail("Ephemeral values require `ephemeral = true`, in a child module."));
+        return Err(error("an ephemeral").with_detail(
+            "To return an ephemeral value, add `ephemeral = true` to the `output` \
+                 block. Only child modules can have ephemeral outputs.",
+        ));
     }
     if marks.sensitive && !output.sensitive && scope.site.module == ROOT {
         return Err(

@@ -47,7 +47,7 @@ fn unknown_instances_defer_the_block_and_its_dependents() {
         deferred(&plan),
         [
             "fake_server.b: `count` is not known yet",
-            "fake_server.c: depends on fake_server.b, which is deferred",
+            "fake_server.c: depends on fake_server.b, which is deferred to a later plan",
             "module.m.fake_server.d: the instances of module.m are not known yet",
         ]
     );

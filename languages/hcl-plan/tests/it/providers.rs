@@ -293,7 +293,7 @@ fn validate_knows_marks_and_computed_attributes() {
     let expected = [
         "an ephemeral value",
         "invalid import id",
-        "ignoring `id` has no effect",
+        "listing `id` in `ignore_changes` has no effect",
     ];
     assert_contains(&messages(&validate(setup.context())), &expected);
 }

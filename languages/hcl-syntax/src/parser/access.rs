@@ -60,13 +60,13 @@ impl Parser<'_> {
 
     fn bracket_accessor(&mut self) -> Parsed<AccessorKind> {
         if self.eat("*") {
-            self.expect("]", "`]` after `[*`")?;
+            self.expect("]", "expected `]` after `[*`")?;
             let each = self.nested(self.multiline, Self::accessors)?;
             return Ok(AccessorKind::Splat(each));
         }
         self.nested(true, |parser| {
             let key = parser.expression()?;
-            parser.expect("]", "`]` after the index")?;
+            parser.expect("]", "expected `]` after the index")?;
             Ok(AccessorKind::Index(key))
         })
     }
@@ -94,7 +94,7 @@ impl Parser<'_> {
     fn attribute_or_legacy_index(&mut self) -> Parsed<AccessorKind> {
         let start = self.start();
         if !self.rest().starts_with(|c: char| c.is_ascii_digit()) {
-            let name = self.ident("an attribute name after `.`")?;
+            let name = self.ident("expected an attribute name after `.`")?;
             return Ok(AccessorKind::Attr(name.name));
         }
         let number = self.number()?;

@@ -61,7 +61,7 @@ impl Parser<'_> {
         while !self.eat("]") {
             elements.push(self.expression()?);
             if !self.peek().starts_with(']') {
-                self.expect(",", "`,` or `]` after the element")?;
+                self.expect(",", "expected `,` or `]` after the element")?;
             }
         }
         Ok(ExprKind::Tuple(elements))
@@ -78,15 +78,15 @@ impl Parser<'_> {
         while !self.eat("}") {
             let key = object_key(self.expression()?);
             if !self.eat_equals() {
-                self.expect(":", "`=` after the object key")?;
+                self.expect(":", "expected `=` after the object key")?;
             }
             let value = self.expression()?;
             items.push(ObjectItem { key, value });
             if !self.at_line_end() && !self.peek().starts_with('}') {
-                self.expect(",", "`,`, `}` or a new line after the value")?;
+                self.expect(",", "expected `,`, `}` or a new line after the value")?;
             }
             if self.skip_lines() == self.text.len() {
-                return Err(self.expected("`}` to close the object"));
+                return Err(self.expected("expected `}` to close the object"));
             }
         }
         Ok(ExprKind::Object(items))
@@ -95,13 +95,13 @@ impl Parser<'_> {
     /// Parses `k, v in collection`, after the keyword `for`.
     pub(super) fn for_header(&mut self) -> Parsed<ForHeader> {
         let mut key_var = None;
-        let mut value_var = self.ident("a variable name after `for`")?.name;
+        let mut value_var = self.ident("expected a variable name after `for`")?.name;
         if self.eat(",") {
-            let second = self.ident("a variable name after `,`")?.name;
+            let second = self.ident("expected a variable name after `,`")?.name;
             key_var = Some(std::mem::replace(&mut value_var, second));
         }
         if !self.eat_keyword("in") {
-            return Err(self.expected("`in` after the variables of `for`"));
+            return Err(self.expected("expected `in` after the variables of `for`"));
         }
         Ok(ForHeader {
             key_var,
@@ -112,7 +112,7 @@ impl Parser<'_> {
 
     fn for_tuple(&mut self) -> Parsed<ExprKind> {
         let header = self.for_header()?;
-        self.expect(":", "`:` after the collection")?;
+        self.expect(":", "expected `:` after the collection")?;
         let mut each = header.yielding(self.expression()?);
         each.condition = self.for_condition()?;
         if self.peek().starts_with("=>") || self.peek().starts_with("...") {
@@ -120,20 +120,20 @@ impl Parser<'_> {
             let summary = "a `for` expression in brackets cannot have keys or groups";
             return Err(self.error(start, start + 2, summary, "Use braces to build an object."));
         }
-        self.expect("]", "`]` to close the `for` expression")?;
+        self.expect("]", "expected `]` to close the `for` expression")?;
         Ok(ExprKind::For(each))
     }
 
     fn for_object(&mut self) -> Parsed<ExprKind> {
         let header = self.for_header()?;
-        self.expect(":", "`:` after the collection")?;
+        self.expect(":", "expected `:` after the collection")?;
         let key = self.expression()?;
-        self.expect("=>", "`=>` between the key and the value")?;
+        self.expect("=>", "expected `=>` between the key and the value")?;
         let mut each = header.yielding(self.expression()?);
         each.key = Some(key);
         each.group = self.eat("...");
         each.condition = self.for_condition()?;
-        self.expect("}", "`}` to close the `for` expression")?;
+        self.expect("}", "expected `}` to close the `for` expression")?;
         Ok(ExprKind::For(each))
     }
 

@@ -159,7 +159,8 @@ impl<'a> Parser<'a> {
         })
     }
 
-    /// Returns an error about the next token, and moves to that token.
+    /// Returns an error about the next token, and moves to that token. `expected` is the start of
+    /// the message, such as "expected a new line".
     pub(super) fn expected(&mut self, expected: &str) -> Box<Diagnostic> {
         let start = self.start();
         let rest = self.rest();
@@ -184,7 +185,7 @@ impl<'a> Parser<'a> {
             Some('$') => "Outside of a string, write the expression without `${` and `}`.",
             _ => "",
         };
-        let summary = format!("expected {expected}, found {found}");
+        let summary = format!("{expected}, found {found}");
         self.error(start, start + length, &summary, hint)
     }
 
@@ -233,7 +234,8 @@ pub(super) fn within_limit(expr: Expr) -> Parsed<Expr> {
 }
 
 fn too_deep(span: &Span) -> Box<Diagnostic> {
-    let error = Diagnostic::error(format!("nested more than {MAX_DEPTH} levels deep"))
-        .with_detail("Move some parts into local values. Each operator counts as a level.");
+    let error = Diagnostic::error(format!("nested more than {MAX_DEPTH} levels deep")).with_detail(
+        "Split the expression into local values. Each operator adds a level of nesting.",
+    );
     Box::new(error.at(span))
 }

@@ -45,7 +45,7 @@ impl Parser<'_> {
         match keywords.find(|keyword| self.eat_keyword(keyword)) {
             Some(keyword) => Ok(PieceKind::End(keyword)),
             None => {
-                let mut error = self.expected("`if`, `else`, `endif`, `for` or `endfor`");
+                let mut error = self.expected("expected `if`, `else`, `endif`, `for` or `endfor`");
                 error.detail = "For a literal `%{`, write `%%{`.".into();
                 Err(error)
             }

@@ -39,7 +39,7 @@ impl Parser<'_> {
 
     fn conditional(&mut self, start: usize, condition: Expr) -> Parsed<Expr> {
         let then = self.expression()?;
-        self.expect(":", "`:` and the result for a false condition")?;
+        self.expect(":", "expected `:` and the result for a false condition")?;
         let otherwise = self.expression()?;
         let kind = ExprKind::Conditional {
             condition,
@@ -89,7 +89,7 @@ impl Parser<'_> {
     fn parens(&mut self) -> Parsed<ExprKind> {
         self.at += 1;
         let inner = self.expression()?;
-        self.expect(")", "`)`")?;
+        self.expect(")", "expected `)`")?;
         Ok(ExprKind::Parens(inner))
     }
 
@@ -121,7 +121,7 @@ impl Parser<'_> {
     /// Parses a keyword, a variable or a function call.
     fn named(&mut self) -> Parsed<ExprKind> {
         let start = self.at;
-        let root = self.ident("an expression")?;
+        let root = self.ident("expected an expression")?;
         if matches!(self.peek().as_bytes(), [b'(', ..] | [b':', b':', ..]) {
             let name = self.function_name(start, root)?;
             return self.nested(true, |parser| parser.arguments(name));
@@ -143,14 +143,14 @@ impl Parser<'_> {
             let mut full = name.as_str().to_owned();
             while self.eat("::") {
                 full += "::";
-                full += self.ident("a function name after `::`")?.as_str();
+                full += self.ident("expected a function name after `::`")?.as_str();
             }
             name = Ident {
                 name: full.into(),
                 span: self.span_from(start),
             };
         }
-        self.expect("(", "`(` after the function name")?;
+        self.expect("(", "expected `(` after the function name")?;
         Ok(name)
     }
 
@@ -164,11 +164,11 @@ impl Parser<'_> {
             call.args.push(self.expression()?);
             if self.eat("...") {
                 call.expand_last = true;
-                self.expect(")", "`)` after the expanded argument")?;
+                self.expect(")", "expected `)` after the expanded argument")?;
                 break;
             }
             if !self.peek().starts_with(')') {
-                self.expect(",", "`,` or `)` after the argument")?;
+                self.expect(",", "expected `,` or `)` after the argument")?;
             }
         }
         Ok(ExprKind::Call(call))

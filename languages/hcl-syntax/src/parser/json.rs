@@ -24,12 +24,12 @@ impl Parser<'_> {
     pub(super) fn json_document(&mut self) -> Parsed<Expr> {
         self.skip_json_space();
         if !self.rest().starts_with(['{', '[']) {
-            return Err(self.json_expected("an object"));
+            return Err(self.json_expected("expected an object"));
         }
         let value = self.json_value()?;
         self.skip_json_space();
         if !self.rest().is_empty() {
-            return Err(self.json_expected("the end of the file"));
+            return Err(self.json_expected("expected the end of the file"));
         }
         Ok(value)
     }
@@ -47,7 +47,7 @@ impl Parser<'_> {
     }
 
     fn json_expected(&self, expected: &str) -> Box<Diagnostic> {
-        let summary = format!("invalid JSON: expected {expected}");
+        let summary = format!("invalid JSON: {expected}");
         self.error(self.at, self.at + 1, &summary, "")
     }
 
@@ -68,7 +68,7 @@ impl Parser<'_> {
         let mut elements = Vec::new();
         while !self.eat_json(close) {
             if !elements.is_empty() && !self.eat_json(',') {
-                return Err(self.json_expected(&format!("`,` or `{close}`")));
+                return Err(self.json_expected(&format!("expected `,` or `{close}`")));
             }
             elements.push(self.nested(true, element)?);
         }
@@ -78,11 +78,11 @@ impl Parser<'_> {
     fn json_property(&mut self) -> Parsed<ObjectItem> {
         self.skip_json_space();
         if !self.rest().starts_with('"') {
-            return Err(self.json_expected("a property name in quotes"));
+            return Err(self.json_expected("expected a property name in quotes"));
         }
         let key = self.json_string()?;
         if !self.eat_json(':') {
-            return Err(self.json_expected("`:`"));
+            return Err(self.json_expected("expected `:`"));
         }
         let value = self.json_value()?;
         Ok(ObjectItem { key, value })
@@ -97,7 +97,7 @@ impl Parser<'_> {
             "true" => (ExprKind::Bool(true), 4),
             "false" => (ExprKind::Bool(false), 5),
             _ if is_json_number(number) => (ExprKind::Number(number.into()), number.len()),
-            _ => return Err(self.json_expected("a value")),
+            _ => return Err(self.json_expected("expected a value")),
         };
         self.at += length;
         Ok(kind)
@@ -116,7 +116,8 @@ impl Parser<'_> {
             serde_json::from_str::<String>(&self.text[start..self.at]).ok()
         });
         let Some(text) = decoded.map(Arc::<str>::from) else {
-            let hint = "Check the closing quote and the escapes. Write a line break as `\\n`.";
+            let hint = "Check the closing quote and the escape sequences. Write a line break as \
+                 `\\n`.";
             return Err(self.error(start, start + 1, "invalid JSON string", hint));
         };
         let span = self.span_from(start);

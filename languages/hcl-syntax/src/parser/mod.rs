@@ -50,10 +50,12 @@ pub fn parse_traversal(source: &Source) -> Result<Traversal, Diagnostics> {
     let expr = parse_expression(source)?;
     match expr.kind() {
         ExprKind::Traversal(traversal) => Ok(traversal.clone()),
-        _ => Err(Diagnostic::error("expected a static reference")
-            .with_detail("Use only names and literal indexes, as in `module.a[\"x\"].b.c[0]`.")
-            .at(expr.span())
-            .into()),
+        _ => Err(
+            Diagnostic::error("expected an address such as `aws_instance.web`")
+                .with_detail("Use only names and literal indexes, as in `module.a[\"x\"].b.c[0]`.")
+                .at(expr.span())
+                .into(),
+        ),
     }
 }
 
@@ -71,7 +73,7 @@ fn whole_expression(mut parser: Parser<'_>) -> Parsed<Expr> {
     parser.multiline = true;
     let expr = parser.expression()?;
     if !parser.peek().is_empty() {
-        return Err(parser.expected("the end of the expression"));
+        return Err(parser.expected("expected the end of the expression"));
     }
     Ok(expr)
 }

@@ -72,7 +72,7 @@ impl Parser<'_> {
     }
 
     fn item(&mut self, errors: &mut Diagnostics) -> Parsed<Item> {
-        let name = self.ident("an argument or a block")?;
+        let name = self.ident("expected an argument or a block")?;
         let item = if self.eat_equals() {
             let expr = self.expression()?;
             Item::Attribute(Attribute { name, expr })
@@ -80,7 +80,7 @@ impl Parser<'_> {
             Item::Block(self.block(name, errors)?)
         };
         if !self.at_line_end() && errors.len() < MAX_ERRORS {
-            return Err(self.expected("a new line"));
+            return Err(self.expected("expected a new line"));
         }
         Ok(item)
     }
@@ -125,16 +125,16 @@ impl Parser<'_> {
                 let span = self.span_from(start);
                 Ident { name, span }
             } else if labels.is_empty() {
-                self.ident("`=` for an argument or `{` for a block")?
+                self.ident("expected `=` for an argument or `{` for a block")?
             } else {
-                self.ident("`{` after the block's labels")?
+                self.ident("expected `{` after the block's labels")?
             });
         }
         Ok(labels)
     }
 
     fn single_line_body(&mut self) -> Parsed<Vec<Item>> {
-        let name = self.ident("an argument or a new line")?;
+        let name = self.ident("expected an argument or a new line")?;
         if self.eat_equals() {
             let expr = self.expression()?;
             if self.eat("}") {

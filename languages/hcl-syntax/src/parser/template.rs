@@ -117,8 +117,8 @@ impl<'a> Parser<'a> {
         match delimiter {
             Delimiter::EndOfInput => Ok(rest.is_empty()),
             Delimiter::Quote if rest.is_empty() || rest.starts_with(['\r', '\n']) => {
-                let hint = "Close the string on the same line. For several lines, use `\\n` or \
-                            a heredoc.";
+                let hint = "Close the string on the same line. For a multi-line string, use a \
+                            heredoc or newline escapes.";
                 Err(self.error(opening, opening + 1, "unterminated string", hint))
             }
             Delimiter::Quote => {
@@ -195,8 +195,8 @@ impl<'a> Parser<'a> {
             _ => (None, 2),
         };
         let Some(character) = character else {
-            let hint = "The escapes are \\n, \\r, \\t, \\\", \\\\, \\uNNNN and \\UNNNNNNNN. \
-                        Write `$${` for a literal `${`.";
+            let hint = "Valid escape sequences are \\n, \\r, \\t, \\\", \\\\, \\uNNNN and \
+                 \\UNNNNNNNN. Write `$${` for a literal `${`.";
             return Err(self.error(self.at, self.at + 2, "invalid escape sequence", hint));
         };
         self.at += length;
@@ -220,7 +220,7 @@ impl<'a> Parser<'a> {
     }
 
     fn unclosed_sequence(&mut self) -> Box<Diagnostic> {
-        let mut error = self.expected("`}` to close the template sequence");
+        let mut error = self.expected("expected `}` to close the template sequence");
         error.detail = "For a literal `${` or `%{`, write `$${` or `%%{`.".into();
         error
     }

@@ -18,7 +18,7 @@ pub fn decode(text: &str) -> Result<Value, Error> {
     // OpenTofu ignores everything from a surplus closing bracket onwards.
     match parser.rest.is_empty() || parser.rest.starts_with([']', '}']) {
         true => Ok(value),
-        false => Err(parser.expected("the end of the text")),
+        false => Err(parser.expected("expected the end of the text")),
     }
 }
 
@@ -33,7 +33,7 @@ impl Parser<'_> {
         let line = read.split('\n').count();
         let column = read.chars().rev().take_while(|c| *c != '\n').count() + 1;
         Error::new(format!(
-            "invalid JSON at line {line}, column {column}: expected {expected}"
+            "invalid JSON at line {line}, column {column}: {expected}"
         ))
     }
 
@@ -84,7 +84,7 @@ impl Parser<'_> {
         }
         match is_first || self.eat(",") {
             true => Ok(true),
-            false => Err(self.expected(&format!("`,` or `{close}`"))),
+            false => Err(self.expected(&format!("expected `,` or `{close}`"))),
         }
     }
 
@@ -92,16 +92,18 @@ impl Parser<'_> {
         let mut entries = Entries::new();
         while self.has_next(entries.is_empty(), "}")? {
             if !self.eat_after_space("\"") {
-                return Err(self.expected("a quoted key"));
+                return Err(self.expected("expected a quoted key"));
             }
             let key = Name::from(to_nfc(&self.string()?));
             if !self.eat_after_space(":") {
-                return Err(self.expected("`:`"));
+                return Err(self.expected("expected `:`"));
             }
             let value = self.value(depth + 1)?;
             let earlier = entries.insert(key, value.clone());
             if earlier.is_some_and(|earlier| earlier.ty() != value.ty()) {
-                return Err(self.expected("a repeated key to have a value of the same type"));
+                return Err(
+                    self.expected("expected a repeated key to have a value of the same type")
+                );
             }
         }
         Ok(Value::object(entries))
@@ -118,17 +120,17 @@ impl Parser<'_> {
         let start = self.rest;
         self.eat("-");
         if !self.eat("0") && !self.digits() {
-            return Err(self.expected("a value"));
+            return Err(self.expected("expected a value"));
         }
         if self.eat(".") && !self.digits() {
-            return Err(self.expected("a digit"));
+            return Err(self.expected("expected a digit"));
         }
         if self.eat("e") || self.eat("E") {
             self.rest = self.rest.strip_prefix(['+', '-']).unwrap_or(self.rest);
             self.digits();
         }
         Number::parse(&start[..start.len() - self.rest.len()])
-            .ok_or_else(|| self.expected("a number of at most 4,900 digits"))
+            .ok_or_else(|| self.expected("expected a number of at most 4,900 digits"))
     }
 
     /// Parses the rest of a string after its opening quote.
@@ -143,13 +145,13 @@ impl Parser<'_> {
                 return Ok(out);
             }
             if !self.rest.starts_with('\\') {
-                return Err(self.expected("a closing quote"));
+                return Err(self.expected("expected a closing quote"));
             }
             let mut units = Vec::new();
             while self.eat("\\") {
                 units.push(
                     self.escape()
-                        .ok_or_else(|| self.expected("an escape sequence"))?,
+                        .ok_or_else(|| self.expected("expected an escape sequence"))?,
                 );
             }
             out.push_str(&String::from_utf16_lossy(&units));

@@ -168,7 +168,8 @@ impl<'t> ConditionEvaluator<'t> {
         self.in_progress.push(entry.name());
         let (holds, errors) = folder.catch_lazy(|folder| holds(entry.value, folder, self).ok());
         for error in &errors {
-            let consequence = "the condition cannot be used";
+            let consequence =
+                "the template will be rejected if a resource or output uses this condition";
             folder.reporter.collector.downgrade(error, consequence);
         }
         self.in_progress.pop();

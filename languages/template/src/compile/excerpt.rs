@@ -63,7 +63,9 @@ impl<'x> ExcerptResources<'x> {
             context.start(&shared, &mut keys);
             resources.context = Some(context);
         } else if context.is_partial() {
-            let (source, message) = (compiler.source, "the template must be compiled as a whole");
+            let source = compiler.source;
+            let message = "the changed resources cannot be compiled separately from the rest of \
+                           the template";
             (compiler.collector).error(source, Position::default(), String::new(), message);
             return None;
         }

@@ -68,8 +68,9 @@ fn retain_instead_of_snapshot(
         return;
     }
     meta.deletion_policy = DeletionPolicy::Retain;
-    let message = "snapshot is treated as retain: the object is kept instead of being backed up \
-                   and deleted, so delete it yourself when you no longer need its data";
+    let message = "the deletion policy `snapshot` is treated as `retain`: the object is kept \
+         instead of being backed up and deleted, so delete it yourself when you no longer need \
+         its data";
     folder
         .reporter
         .warning(entry.value, folder.place.text(), message);
@@ -202,7 +203,7 @@ fn deletion_policy(word: &str) -> Result<DeletionPolicy, String> {
 fn placement(value: Value) -> Result<Placement, String> {
     let Value::Map(entries) = value else {
         return Err(format!(
-            "must be a map of host and labels, not {}",
+            "must be a map with the keys `host` and `labels`, not {}",
             value.describe_type()
         ));
     };
@@ -220,7 +221,11 @@ fn placement(value: Value) -> Result<Placement, String> {
                     other.describe_type()
                 ));
             }
-            (other, _) => return Err(format!("{other:?} is not one of host, labels")),
+            (other, _) => {
+                return Err(format!(
+                    "unknown key {other:?}; expected `host` or `labels`"
+                ));
+            }
         }
     }
     Ok(placement)

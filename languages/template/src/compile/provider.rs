@@ -375,7 +375,8 @@ fn read_config<'t>(node: NodeRef<'t>, folder: &mut Folder<'_, 't, '_>) -> Result
         Value::Null => Ok(Value::Map(Entries::new())),
         Value::Map(_) if matches!(value, Value::Map(_)) || !value.is_pending() => Ok(value),
         _ if value.is_pending() => {
-            let message = "the keys must not depend on resources; use get_attr for each value";
+            let message = "the provider's `config` cannot be a single function call that refers \
+                 to a resource; write it as a map, and use get_attr for each value";
             Err(folder.error(node, message))
         }
         other => {
@@ -491,7 +492,8 @@ impl Providers {
             Some(Some(found)) if found.source == *source => Ok(found),
             Some(Some(found)) => {
                 let message = format!(
-                    "the provider {name:?} has the source {}; {type_name} needs {source}",
+                    "resource type {type_name} requires a provider with source {source}, but the \
+                     provider {name:?} has the source {}",
                     found.source
                 );
                 Err(folder.error(node, message))

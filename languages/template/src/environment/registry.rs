@@ -229,7 +229,7 @@ fn alias(entry: Entry<'_>, path: &str, aliases: &mut Aliases, reporter: &mut Rep
             reporter.error(
                 entry.value,
                 path,
-                "an alias can map to a wildcard only if its own name ends with `*`",
+                "a `resource_registry` value can end with `*` only if its key also ends with `*`",
             );
         }
         Some(value) if !value.is_empty() => aliases.set(entry.name(), value),

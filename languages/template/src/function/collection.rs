@@ -137,7 +137,7 @@ pub(super) fn map_replace(arguments: &Value, limits: &Limits) -> Result<Value, S
         .keys()
         .find(|key| !matches!(key.as_str(), "keys" | "values"))
     {
-        return Err(format!("unknown key {key:?}; expected keys or values"));
+        return Err(format!("unknown key {key:?}; expected `keys` or `values`"));
     }
     let keys = map_or_empty(replacements.get("keys"))?;
     let values = map_or_empty(replacements.get("values"))?;

@@ -11,7 +11,7 @@ use crate::tree::Tree;
 pub(super) fn check_select(arguments: &Value) -> Result<(), String> {
     match arguments {
         Value::List(items) if items.len() == 2 => Ok(()),
-        _ => Err("expected the arguments [index or key, list or map]".to_owned()),
+        _ => Err("expected two arguments: [index, list] or [key, map]".to_owned()),
     }
 }
 
@@ -122,7 +122,8 @@ pub(super) fn check_members(arguments: &Value) -> Result<(), String> {
 pub(super) fn member_list_to_map(arguments: &Value) -> Result<Value, String> {
     check_members(arguments)?;
     let usage_error = || {
-        "expected the arguments [key name, value name, list of .member.NUMBER.NAME=VALUE]"
+        "expected the arguments [key name, value name, list], with list items such as \
+         \".member.0.Name=web\""
             .to_owned()
     };
     let Value::List(args) = arguments else {

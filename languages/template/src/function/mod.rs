@@ -102,12 +102,12 @@ const CFN_REPLACEMENTS: &[(&str, &str)] = &[
     ("Fn::Split", "use str_split instead"),
     (
         "Fn::Replace",
-        "its arguments are [params, string]; in HOT, use str_replace instead",
+        "Fn::Replace takes [params, string]; in HOT, use str_replace instead",
     ),
     ("Fn::If", "use the if function instead"),
     (
         "Fn::Base64",
-        "HOT needs no encoding, so pass the string directly",
+        "HOT templates do not need Base64 encoding, so pass the string directly",
     ),
     ("Fn::ResourceFacade", "use resource_facade instead"),
     (
@@ -217,7 +217,7 @@ pub(crate) fn replacement_hint(name: &str) -> Option<&'static str> {
         Some((_, new)) => Some(new),
         None => name
             .starts_with("Fn::")
-            .then_some("neither Heat nor HOT supports it"),
+            .then_some("Heat templates do not support this function"),
     }
 }
 
@@ -301,7 +301,7 @@ pub(crate) fn apply(
     let result = match function.spec().and_then(|row| row.compute) {
         Some(compute) => compute(arguments, limits),
         None => Err(format!(
-            "{} cannot be evaluated from its arguments alone",
+            "internal error: the function {} was called without access to the stack",
             function.name()
         )),
     };

@@ -29,10 +29,13 @@ pub(crate) fn get_deferred_param(parts: &Value) -> Result<Value, String> {
     match parts.unmarked().0 {
         Value::Map(parts) => match (parts.get("value"), parts.get("type")) {
             (Some(value), Some(Value::Text(kind))) => parameter::coerce_to_type(value, kind),
-            _ => Err("expected a value and its type".to_owned()),
+            _ => Err(
+                "internal error: a get_param call is missing the parameter's value or type"
+                    .to_owned(),
+            ),
         },
         Value::List(parts) if !parts.is_empty() => Ok(select_parameter(&parts[0], &parts[1..])),
-        _ => Err("expected a value and a path".to_owned()),
+        _ => Err("internal error: a get_param call is missing the parameter's value".to_owned()),
     }
 }
 

@@ -3,7 +3,7 @@
 use anneal_definition::Limits;
 use anneal_definition::value::Value;
 
-const USAGE: &str = "expected a map with the keys expression and data";
+const USAGE: &str = "expected a map with the keys `expression` and `data`";
 
 pub(super) fn check(arguments: &Value) -> Result<(), String> {
     let Value::Map(entries) = arguments else {

@@ -68,7 +68,7 @@ fn list_join_accepts_null_and_json_but_rejects_numbers() {
     assert!(
         eval("list_join", json!([",", [1]]))
             .unwrap_err()
-            .contains("quote it")
+            .contains("quote the item")
     );
     assert_eq!(
         eval("list_join", json!([",", "", ["a"]])).unwrap(),

@@ -251,7 +251,7 @@ pub(super) fn join(arguments: &Value, limits: &Limits) -> Result<Value, String> 
                 Value::List(_) | Value::Map(_) => joined.push_str(&json_text(part)),
                 other => {
                     return Err(format!(
-                        "list items must be strings, maps or lists, not {}; quote it or \
+                        "list items must be strings, maps or lists, not {}; quote the item or \
                          convert it to a string with str_replace",
                         other.describe_type()
                     ));

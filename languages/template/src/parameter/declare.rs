@@ -223,7 +223,8 @@ fn constraint(
     let name = entry.name();
     for (_, other) in ignored {
         let message = format!(
-            "{} is ignored, because the item also has {name}; put each constraint in its own item",
+            "{} is ignored, because the same list item also has {name}; put each constraint in \
+             its own item",
             other.name()
         );
         reporter.warning(other.key, path.as_str(), message);
@@ -263,7 +264,12 @@ fn parse_named_constraint(
                     offset: offset as i64,
                 }),
                 _ => {
-                    reporter.error(value, path, "modulo requires a non-zero step and an offset");
+                    reporter.error(
+                        value,
+                        path,
+                        "the `modulo` constraint requires a non-zero \
+                         `step` and an `offset`",
+                    );
                     None
                 }
             }

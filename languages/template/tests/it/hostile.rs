@@ -129,7 +129,7 @@ fn deepest_configurable_nesting_is_stored_and_rendered() {
     );
     let message = compiled(&brackets).unwrap_err().to_string();
     assert!(
-        message.contains("at most 255 levels of brackets"),
+        message.contains("at most 255 levels of nested brackets"),
         "{message}"
     );
 }
@@ -142,7 +142,7 @@ fn resource_too_large_for_a_log_entry_is_rejected() {
     );
     let message = compiled(&two).unwrap_err();
     assert!(
-        message.starts_with("t:3:3: resources.a: the resource's source and definition total")
+        message.starts_with("t:3:3: resources.a: the resource is too large: its template text")
             && message.contains("get_file"),
         "{message}"
     );
@@ -257,7 +257,7 @@ fn file_included_by_many_resources_hits_size_limits() {
     assert!(
         problems
             .to_string()
-            .contains("total size of all definitions")
+            .contains("total size of all resource definitions")
     );
     let limits = Limits {
         scalar_bytes: 1 << 19,

@@ -163,7 +163,7 @@ fn questionable_parameters_get_heats_values() {
         (
             "string, default: a, hidden: 'yes'",
             json!("a"),
-            "counts as true",
+            "treating the value as true",
         ),
         (
             "string, default: a, constraints: [{allowed_pattern: x, length: {min: 1, max: null}}]",
@@ -232,7 +232,7 @@ fn and_and_or_skip_the_operands_after_a_decisive_one() {
         (
             "c: true, unused: {get_param: role}",
             true,
-            "the condition cannot be used",
+            "the template will be rejected if a resource or output uses this condition",
         ),
     ] {
         let compiled = compile_ok(&template(conditions), &[]);
@@ -410,7 +410,7 @@ fn invalid_call_of_a_newer_function_is_data() {
     ] {
         let compiled = compile_ok(&old_output(version, value), &[]);
         assert_eq!(first_output(&compiled), Ok(expected), "{value}");
-        assert_warns(&compiled, "so the map is used as data");
+        assert_warns(&compiled, "so the map is kept as a literal value");
     }
     assert!(!errors(&old_output("ocata", "{filter: a}"), &[]).is_empty());
 }
@@ -549,6 +549,6 @@ fn snapshot_policy_retains_a_volume() {
     let compiled = compile_ok(&template("OS::Cinder::Volume"), &[]);
     let definition = compiled.resources[0].definition.as_ref().unwrap();
     assert_eq!(definition.meta.deletion_policy, DeletionPolicy::Retain);
-    assert_warns(&compiled, "snapshot is treated as retain");
+    assert_warns(&compiled, "`snapshot` is treated as `retain`");
     assert!(!errors(&template("OS::Heat::RandomString"), &[]).is_empty());
 }

@@ -175,7 +175,8 @@ fn excessive_backtracking_error_names_the_pattern() {
     ] {
         let errors = pattern_errors(pattern, &value);
         let named = format!(
-            "cannot be checked against allowed_pattern: {pattern}: matching takes more than"
+            "cannot be checked against the constraint allowed_pattern: {pattern}: matching takes \
+             more than"
         );
         assert!(
             errors.contains("parameters.password: ") && errors.contains(&named),

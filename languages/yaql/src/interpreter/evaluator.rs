@@ -558,9 +558,10 @@ fn container_extent<'i>(items: impl Iterator<Item = &'i Item>) -> YaqlResult<Ext
         );
     }
     match total.size > MAX_VALUE_SIZE {
-        true => {
-            Err(format!("a value in the expression has more than {MAX_VALUE_SIZE} parts").into())
-        }
+        true => Err(format!(
+            "a value in the expression has more than {MAX_VALUE_SIZE} nested elements"
+        )
+        .into()),
         false => Ok(total),
     }
 }

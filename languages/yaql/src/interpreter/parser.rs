@@ -113,7 +113,7 @@ fn parse_with(text: &str, checks_calls: bool) -> YaqlResult<Node> {
     let node = parser.expression(0)?;
     match parser.peek() {
         None => Ok(node),
-        Some(_) => Err(parser.unexpected("an operator or the end of the expression")),
+        Some(_) => Err(parser.unexpected("expected an operator or the end of the expression")),
     }
 }
 
@@ -176,7 +176,7 @@ impl Parser {
             Some(Token::Word(word) | Token::Call(word)) => format!("`{word}`"),
             Some(_) => "another value".to_owned(),
         };
-        YaqlError::new(self.offset(), format!("expected {expected}, found {found}"))
+        YaqlError::new(self.offset(), format!("{expected}, found {found}"))
     }
 
     fn node(&self, offset: usize, kind: NodeKind) -> YaqlResult<Node> {
@@ -279,7 +279,7 @@ impl Parser {
                 self.next += 1;
                 self.call(offset, name, Some(Box::new(of)), is_optional)
             }
-            _ => Err(self.unexpected("a name")),
+            _ => Err(self.unexpected("expected a name")),
         }
     }
 
@@ -329,7 +329,7 @@ impl Parser {
                 return Ok(arguments);
             }
             if !self.take(",") {
-                return Err(self.unexpected(&format!("a comma or {close}")));
+                return Err(self.unexpected(&format!("expected a comma or {close}")));
             }
         }
     }
@@ -337,7 +337,7 @@ impl Parser {
     fn value(&mut self) -> YaqlResult<Node> {
         let offset = self.offset();
         let Some(token) = self.peek().cloned() else {
-            return Err(self.unexpected("a value"));
+            return Err(self.unexpected("expected a value"));
         };
         self.next += 1;
         let kind = match token {
@@ -358,7 +358,7 @@ impl Parser {
             Token::Symbol("(") => {
                 let inner = self.expression(0)?;
                 if !self.take(")") {
-                    return Err(self.unexpected("an operator or )"));
+                    return Err(self.unexpected("expected an operator or )"));
                 }
                 return Ok(inner);
             }
@@ -376,7 +376,7 @@ impl Parser {
             }
             _ => {
                 self.next -= 1;
-                return Err(self.unexpected("a value"));
+                return Err(self.unexpected("expected a value"));
             }
         };
         self.node(offset, kind)

@@ -82,7 +82,7 @@ fn errors_include_position_in_expression() {
         ),
         (
             "random()",
-            "character 1 of the expression: random is not supported: its result is not \
+            "character 1 of the expression: random is not supported: the function's result is not \
              deterministic",
         ),
         (
@@ -104,7 +104,7 @@ fn expensive_expressions_hit_resource_limits() {
         (long.as_str(), "levels deep"),
         ("range(100000).select(range(100000).len())", "steps"),
         ("range(1000).aggregate([$1], 1)", "levels deep"),
-        ("range(60).aggregate([$1, $1], 1)", "parts"),
+        ("range(60).aggregate([$1, $1], 1)", "nested elements"),
         ("range(60).aggregate($1 + $1, 'ab')", "bytes"),
         ("range(200).aggregate($1 * 10, 1)", "too large"),
         ("'a' * 100000000", "bytes"),

@@ -51,7 +51,9 @@ impl Permit {
     /// Returns `Unauthenticated` if the request did not pass through that layer.
     pub(crate) fn from_request<M>(request: &Request<M>) -> Result<Self, Status> {
         let permit = request.extensions().get::<Self>().cloned();
-        permit.ok_or_else(|| unauthenticated("the request did not pass through authentication"))
+        permit.ok_or_else(|| {
+            unauthenticated("internal error: the request did not pass through authentication")
+        })
     }
 
     /// Whether the caller is authorized for this call in `namespace`.
@@ -158,14 +160,17 @@ fn missing_permission(
 ) -> Status {
     let name = caller.name();
     let needed = match (required, namespace) {
-        (RequiredAccess::Public, _) => "nothing".to_owned(),
+        (RequiredAccess::Public, _) => "the request requires no role".to_owned(),
         (
             RequiredAccess::InAnyNamespace(role)
             | RequiredAccess::InNamespace(role)
             | RequiredAccess::RoleOrResourceToken(role),
             Some(namespace),
         ) => {
-            format!("the role {} in namespace {namespace}", role.as_str())
+            format!(
+                "the request requires the role {} in namespace {namespace}",
+                role.as_str()
+            )
         }
         (
             RequiredAccess::InAnyNamespace(role)
@@ -173,10 +178,13 @@ fn missing_permission(
             | RequiredAccess::RoleOrResourceToken(role),
             None,
         ) => {
-            format!("the role {}", role.as_str())
+            format!("the request requires the role {}", role.as_str())
         }
         (RequiredAccess::InAllNamespaces(role), _) => {
-            format!("the role {} in all namespaces", role.as_str())
+            format!(
+                "the request requires the role {} in all namespaces",
+                role.as_str()
+            )
         }
         (RequiredAccess::Member, _) => {
             return permission_denied(&format!(
@@ -187,7 +195,7 @@ fn missing_permission(
     };
     let granted: Vec<String> = caller.grants.iter().map(ToString::to_string).collect();
     permission_denied(&format!(
-        "permission denied for {name}: the request requires {needed}, but the caller has {}",
+        "permission denied for {name}: {needed}, but the caller has {}",
         granted.join(", ")
     ))
 }

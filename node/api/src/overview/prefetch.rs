@@ -42,7 +42,8 @@ impl OverviewCache {
                     }
                 });
                 if let Err(error) = task.await {
-                    anneal_telemetry::warn!(%stack, %error, "failed to prefetch the overview layout");
+                    anneal_telemetry::warn!(%stack, %error, "failed to precompute a stack's \
+                         overview graph");
                 }
             }
             changed = loop {

@@ -35,8 +35,8 @@ pub(super) fn check(
     }
     if state.feature_level() < Feature::NestedResourcesAreMarked.since() {
         return Err(SubmitError::Argument(format!(
-            "cannot mark {name}: marking a nested template or a group needs a higher feature \
-             level; run `anneal cluster upgrade`, then try again"
+            "cannot mark {name} as healthy or unhealthy: marking a nested template or a group \
+             needs a higher feature level; run `anneal cluster upgrade`, then try again"
         )));
     }
     if inside.len() > MAX_MARKED_RESOURCES {

@@ -59,7 +59,7 @@ pub(super) async fn restart(
         return Err(host_unreachable(
             &message.name,
             host,
-            "no member runs on that host",
+            "no cluster member runs on the resource's host",
         ));
     };
     let send =

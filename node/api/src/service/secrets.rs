@@ -176,15 +176,20 @@ fn secret_key(namespace_name: &str, name: &str) -> Result<RecordKey, Status> {
 
 fn check_value(value: &str) -> Result<(), Status> {
     let problem = if value.is_empty() {
-        "is empty: to remove a secret, run `anneal secret delete`".to_owned()
+        "the secret's value is empty: to remove a secret, run `anneal secret delete`".to_owned()
     } else if value.len() > MAX_VALUE_BYTES {
-        format!("exceeds the limit of {} KiB", MAX_VALUE_BYTES / 1024)
+        format!(
+            "the secret's value exceeds the limit of {} KiB",
+            MAX_VALUE_BYTES / 1024
+        )
     } else if value.contains('\0') {
-        "contains a NUL byte: save text as UTF-8, and encode binary data as base64".to_owned()
+        "the secret's value contains a NUL byte: save text as UTF-8, and encode binary data as \
+         base64"
+            .to_owned()
     } else {
         return Ok(());
     };
-    Err(invalid_argument(format!("the secret's value {problem}")))
+    Err(invalid_argument(problem))
 }
 
 fn check_capacity(state: &StateMachine, key: &RecordKey, value: &str) -> Result<(), Status> {

@@ -146,8 +146,8 @@ impl Api {
         let name = |it: &Candidate| format!("{}/{}", it.namespace, it.name);
         let names: Vec<_> = matches.iter().map(name).collect();
         Err(format!(
-            "several stacks declare the state {backend}: {}; select one with backend = \"anneal\" \
-             and config = {{ stack = \"NAME\" }}",
+            "several stacks use the state backend {backend}: {}; select one with backend = \
+             \"anneal\" and config = {{ stack = \"NAME\" }}",
             names.join(", ")
         ))
     }

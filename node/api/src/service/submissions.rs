@@ -290,8 +290,8 @@ impl Api {
             let mut tags = header.tags.iter().flat_map(|tags| &tags.tags);
             if is_foreign && stack.is_none() && tags.any(|tag| tag == SNAPSHOT_DATA_TAG) {
                 return Err(
-                    "a snapshot's backups would belong to your project; take the \
-                            snapshot as a member of the stack's project"
+                    "the stack belongs to another project, but the snapshot's backups would be \
+                     created in yours; take the snapshot as a member of the stack's project"
                         .to_owned(),
                 );
             }

@@ -153,7 +153,7 @@ mod tests {
         let late_effect = WaitReason::LateEffect { until_ms: 600_000 };
         assert_eq!(
             format_wait_reason(&late_effect, 0),
-            "an interrupted call may still take effect for 10 min"
+            "waiting 10 min, because an interrupted call may still take effect"
         );
         assert_eq!(
             resource_reason(&with_fallback(backing_off.message(1_000), Some("no room"))),

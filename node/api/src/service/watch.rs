@@ -436,16 +436,15 @@ impl WatchTask {
         let gone = |text: String| Err(status(Code::OutOfRange, "history_gone", &text));
         if after > 0 && after + 1 < before && before > self.pruned.starts_at {
             return gone(format!(
-                "the retained history starts at index {before}, which is after the requested \
-                 index {after}"
+                "cannot watch from index {after}: the retained history starts at index {before}"
             ));
         }
         // The log entry at index `removed` erased a stack's events, possibly including the entry's
         // own events. Unless the watch is already past that entry, some events may be lost.
         if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
-                "a stack and its history were removed at index {removed}, before the watch \
-                 received all events of that entry"
+                "the watch may have missed events: a stack and its history were removed at index \
+                 {removed}, before the watch had caught up"
             ));
         }
         Ok(())

@@ -46,8 +46,9 @@ pub(super) struct EvaluationError {
 impl EvaluationError {
     pub(super) fn undeclared() -> Self {
         Self {
-            message: "the configuration no longer declares the block that supplies the ephemeral \
-                      or write-only values; restore the block and run `anneal apply` again"
+            message: "this resource needs ephemeral or write-only values from a block that the \
+                 configuration no longer declares; restore the block and run `anneal apply` \
+                 again"
                 .to_owned(),
             is_permanent: true,
         }
@@ -56,7 +57,8 @@ impl EvaluationError {
     fn transient(reason: impl std::fmt::Display) -> Self {
         Self {
             message: format!(
-                "cannot evaluate the ephemeral, write-only or expiring values: {reason}"
+                "cannot evaluate ephemeral values, write-only arguments or short-lived \
+                 credentials: {reason}"
             ),
             is_permanent: false,
         }

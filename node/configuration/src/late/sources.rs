@@ -41,8 +41,12 @@ impl ModuleLoader for StoredLoader<'_> {
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic> {
         let key = request.path.manifest_key();
         let module = self.settings.modules.get(&key).cloned();
-        let (directory, package) =
-            module.ok_or_else(|| Diagnostic::error(format!("module `{key}` is not stored")))?;
+        let (directory, package) = module.ok_or_else(|| {
+            Diagnostic::error(format!(
+                "module `{key}` is missing from the configuration saved with the stack; run \
+                 `anneal apply` again"
+            ))
+        })?;
         Ok(ModuleLocation { directory, package })
     }
 }

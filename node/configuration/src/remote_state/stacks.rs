@@ -27,7 +27,7 @@ use crate::load;
 const ANNEAL: &str = "anneal";
 
 const NAME_THE_STACK: &str =
-    "name the stack with backend = \"anneal\" and config = { stack = \"NAME\" }";
+    "select the stack by name: set backend = \"anneal\" and config = { stack = \"NAME\" }";
 
 /// Reads and caches the outputs of other stacks for a plan's `terraform_remote_state` data sources.
 pub(crate) struct SourceStacks<'a> {
@@ -76,7 +76,10 @@ impl<'a> SourceStacks<'a> {
         let backend = Backend::of_data_source(&request.config);
         let reference = self.reference(&backend).map_err(|reason| {
             let kind = backend.kind;
-            format!("The settings of the backend {kind:?} identify no stack, because {reason}. Complete them, or {NAME_THE_STACK}.")
+            format!(
+                "Cannot determine which stack the {kind:?} backend refers to, because {reason}. \
+                 Complete the backend's `config`, or {NAME_THE_STACK}."
+            )
         })?;
         let mut read = self.read.borrow_mut();
         let source = match read.entry(reference) {
@@ -145,15 +148,18 @@ impl<'a> SourceStacks<'a> {
     fn not_found(&self, backend: &Backend<'_>, reference: &str) -> String {
         let (subject, advice) = match backend.kind {
             ANNEAL => (
-                format!("No stack that you may view is named {reference}"),
+                format!("No stack is named {reference}, or you lack permission to view the stack"),
                 "Run `anneal stack list` to list the stacks".to_owned(),
             ),
             _ => (
-                format!("No stack that you may view declares the state {reference}"),
                 format!(
-                    "Anneal does not read Terraform's backends, so apply the other configuration \
-                     with Anneal first. If its `backend` block is partial or uses variables, \
-                     {NAME_THE_STACK}"
+                    "No stack uses the state backend {reference}, or you lack permission to view \
+                     the stack"
+                ),
+                format!(
+                    "Anneal does not read Terraform's backends, so first use Anneal to apply \
+                     the configuration that owns this state. If that configuration's `backend` \
+                     block is partial or uses variables, {NAME_THE_STACK}"
                 ),
             ),
         };
@@ -199,9 +205,10 @@ impl<'a> SourceStacks<'a> {
         {
             let directory = directory.display();
             let summary = format!("the state file in {directory} may be out of date");
-            let detail = "Anneal manages that directory, and does not update the file. Refresh the \
-                          file with `anneal stack export STACK --tfstate FILE --show-secrets`, or \
-                          apply both directories to the same cluster.";
+            let detail = "The configuration in that directory is managed by Anneal, which does \
+                 not update Terraform state files. Refresh the state file with `anneal \
+                 stack export STACK --tfstate FILE --show-secrets`, or apply both \
+                 configurations to the same cluster.";
             self.warn(Diagnostic::warning(summary).with_detail(detail), request);
         }
     }
@@ -256,9 +263,15 @@ impl<'a> SourceStacks<'a> {
         // differs whenever the user applies from another clone of the directory.
         let is_remote = |identity: &&str| !identity.starts_with(LOCAL_PREFIX);
         let note = if records != before {
-            Some("applying records the outputs that this stack now reads from other stacks.")
+            Some(
+                "the outputs that this stack reads from other stacks have changed. Applying saves \
+                 the new values.",
+            )
         } else if old_backend.filter(is_remote) != backend.as_deref().filter(is_remote) {
-            Some("applying records the backend by which other stacks find this stack.")
+            Some(
+                "the `backend` block has changed. Applying saves the new settings, which other \
+                 stacks use in `terraform_remote_state` to find this stack.",
+            )
         } else {
             None
         };

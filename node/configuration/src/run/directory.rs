@@ -40,8 +40,8 @@ impl Run<'_> {
         };
         Some(format!(
             "{cause}.\nApplying starts with an empty directory on host {new}. The files that \
-             earlier applies generated are lost,\nand only those that this plan shows are created \
-             again."
+             earlier applies generated are lost.\nAnneal recreates only the files listed in this \
+             plan."
         ))
     }
 }

@@ -161,20 +161,28 @@ fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
     });
     let waits = actions.order.iter().map(|step| step.after.len());
     let excess = if actions.count() > MAX_PLANNED_ACTIONS {
-        format!("replaces, repairs or forgets more than {MAX_PLANNED_ACTIONS} objects")
+        format!(
+            "the plan replaces, repairs or stops managing more than {MAX_PLANNED_ACTIONS} objects"
+        )
     } else if ordered.sum::<usize>() > MAX_ORDERED_ACTIONS {
-        format!("orders more than {MAX_ORDERED_ACTIONS} actions around deletions")
+        format!(
+            "the plan has more than {MAX_ORDERED_ACTIONS} actions whose order depends on a \
+             deletion"
+        )
     } else if waits.sum::<usize>() > MAX_STEP_DEPENDENCIES {
-        format!("has more than {MAX_STEP_DEPENDENCIES} dependencies between changed blocks")
+        format!(
+            "the plan has more than {MAX_STEP_DEPENDENCIES} dependencies between the resources \
+             that it changes"
+        )
     } else if actions.skip.len() > MAX_ORDERED_ACTIONS {
         return Err(SubmitError::Argument(format!(
-            "the plan omits more than {MAX_ORDERED_ACTIONS} dependents of the objects that it \
-             changes: include the dependents in the plan"
+            "more than {MAX_ORDERED_ACTIONS} resources depend on the changed objects but are left \
+             out of the plan: add them with -target, or plan without -target"
         )));
     } else {
         return Ok(());
     };
-    let message = format!("the plan {excess}: apply it in parts with -target");
+    let message = format!("{excess}: apply the configuration in parts with -target");
     Err(SubmitError::Argument(message))
 }
 
@@ -220,8 +228,8 @@ pub(super) fn check_unfinished_deletions_are_targeted(
     });
     match omitted {
         Some(instance) => Err(SubmitError::Argument(format!(
-            "the plan omits {}, whose deletion by an earlier apply is unfinished and would \
-             continue: add the address with -target, or plan without -target",
+            "the plan omits {}, which an earlier apply is still deleting: add the address with \
+             -target, or plan without -target",
             instance.name
         ))),
         None => Ok(()),

@@ -120,8 +120,9 @@ impl Declarer<'_> {
                 // A plan cannot both import and replace an object. Approving the replacement needs
                 // the instance's id, which is assigned only when the import is committed.
                 InstanceAction::Replace { .. } => {
-                    "the same plan would replace the object; import it with a configuration that \
-                     matches the object, and change the configuration afterwards"
+                    "a plan cannot both import and replace the object; import it with a \
+                     configuration that matches the object, and change the configuration \
+                     afterwards"
                 }
                 _ => {
                     let object = ExistingObject {
@@ -165,9 +166,9 @@ impl Declarer<'_> {
             // the object.
             if stack.declared.contains(new) || declared.contains(old) {
                 return Err(SubmitError::Argument(format!(
-                    "cannot move {old} to {new}: the stack declares the new address already, or \
-                     the configuration still declares the old address; free the address in a \
-                     separate apply"
+                    "cannot move {old} to {new}: either the new address is already in use in the \
+                     stack, or the configuration still declares the old address; free the address \
+                     in a separate apply"
                 )));
             }
             moves.insert(new, old);

@@ -160,8 +160,9 @@ impl ConfigurationSources<'_> {
             return Ok(());
         };
         Err(SubmitError::Internal(format!(
-            "the incremental and the full plan differ in their {part}: unless an object changed \
-             meanwhile, report this bug and set ANNEAL_INCREMENTAL_PLANS=off on the members"
+            "the incremental plan and the full plan have different {part}. If no object changed \
+             during planning, this is a bug: report it, and set ANNEAL_INCREMENTAL_PLANS=off on \
+             the members"
         )))
     }
 }

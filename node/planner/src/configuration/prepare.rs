@@ -152,9 +152,11 @@ impl ConfigurationSources<'_> {
                     difference: Difference::default(),
                     deletes_stack: false,
                 }),
-                Purpose::Apply { .. } => {
-                    Err(SubmitError::Internal("the plan has no record".to_owned()))
-                }
+                Purpose::Apply { .. } => Err(SubmitError::Internal(
+                    "internal error: cannot verify the plan before applying it; create a new \
+                     plan and try again"
+                        .to_owned(),
+                )),
             };
         }
         let deletes_stack = deletes_stack(header, &plan);
@@ -262,8 +264,8 @@ fn stack_options(
     let before = base.map_or_else(defaults, |current| current.options.clone());
     let mut options = merge_options(header.options, before);
     if options.on_failure == OnFailure::Rollback {
-        let message = "a Terraform configuration cannot be rolled back on failure, because no plan \
-                       would show the rollback: use --on-failure halt or continue";
+        let message = "a Terraform configuration cannot be rolled back on failure, because the \
+            rollback would make changes without a reviewed plan: use --on-failure halt or continue";
         return Err(SubmitError::Argument(message.to_owned()));
     }
     options.tags = merge_tags(header.tags.as_ref(), options.tags)?;

@@ -138,7 +138,7 @@ fn unsettled_dependencies(
         .filter(|it| it.phase != Some(Phase::Settled))
         .map(|it| match it.current.map(|current| current.row.observed) {
             Some(ObservedState::Unknown) => Err(format!(
-                "the state of {} is unknown and must be probed first",
+                "the state of {} is unknown and must be refreshed first",
                 it.name
             )),
             _ => Ok(it.name.clone()),

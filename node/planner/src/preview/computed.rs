@@ -90,7 +90,7 @@ impl Planner<'_> {
         let planned = PlannedValues::new(self);
         match self.config_sources(None, Some(&planned)).prepare(&declared) {
             Err(ConfigError::NotKnown(source)) => Some(format!(
-                "the provider configuration is known after apply, because it reads {source}"
+                "the provider configuration is known only after apply, because it reads {source}"
             )),
             _ => None,
         }

@@ -45,7 +45,7 @@ impl Planner<'_> {
         if has_resolver && change.action != "create" && self.is_unknown(name) {
             (change.action, change.attributes) = ("update", Some(Values::new()));
             if change.reason.is_empty() {
-                "its members are known only after apply".clone_into(&mut change.reason);
+                "the group's members are known only after apply".clone_into(&mut change.reason);
             }
         }
     }
@@ -104,8 +104,8 @@ pub(super) fn warnings(unknown: &[String], resources: &[v1::PreviewResource]) ->
     };
     let warning = |path: &String| {
         let message = format!(
-            "the contents of {path} depend on a value that this update may change, so the update \
-             may create or delete other resources in {path} than this preview shows"
+            "the preview is incomplete: the contents of {path} depend on a value that this \
+             update may change"
         );
         super::incomplete_warning(path, message)
     };

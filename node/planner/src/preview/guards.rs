@@ -64,10 +64,10 @@ pub(super) fn warnings(stored: &dyn StackReader, prepared: &PreparedChange) -> V
         format!("{change} {}", list_names(&names))
     });
     let of_stack = removed_from_stack(&old_options, new_options).map(str::to_owned);
-    let warning = |change: String| v1::Problem {
+    let warning = |message: String| v1::Problem {
         severity: "warning".to_owned(),
         code: anneal_template::ProblemCode::GuardRemoved.to_string(),
-        message: format!("this change {change}"),
+        message,
         ..Default::default()
     };
     of_stack.chain(of_resources).map(warning).collect()
@@ -80,15 +80,17 @@ fn removed_from_stack(
     let unprotects = before.protect && !after.protect;
     let allows_repair = !before.allow_destructive_repair && after.allow_destructive_repair;
     let changes = [
-        unprotects.then_some("lifts the protection of the stack, which can then be deleted"),
-        allows_repair
-            .then_some("lets drift repair destroy the stack's stateful objects without approval"),
+        unprotects
+            .then_some("this change lifts the protection of the stack, which can then be deleted"),
+        allows_repair.then_some(
+            "this change lets drift repair destroy the stack's stateful objects without approval",
+        ),
     ];
     changes.into_iter().flatten()
 }
 
-/// Returns the start of a warning for each safeguard that the change removes, such as "removes
-/// `protect` from". The caller appends the resource names.
+/// Returns the start of a warning for each safeguard that the change removes, such as "this change
+/// removes `protect` from". The caller appends the resource names.
 fn removed_from_resource(before: &Guards<'_>, after: &Guards<'_>) -> Vec<&'static str> {
     let (old, new) = (before.policy, after.policy);
     let allows_repair = old.allow_destructive_repair != new.allow_destructive_repair
@@ -97,11 +99,13 @@ fn removed_from_resource(before: &Guards<'_>, after: &Guards<'_>) -> Vec<&'stati
     let stops_retaining =
         old.deletion == DeletionPolicy::Retain && new.deletion != DeletionPolicy::Retain;
     let changes = [
-        (old.protect && !new.protect).then_some("removes `protect` from"),
-        allows_repair.then_some("lets drift repair destroy, without approval, the objects of"),
-        (before.is_stateful() && !after.is_stateful())
-            .then_some("removes `stateful`, so no approval is needed to destroy the objects of"),
-        stops_retaining.then_some("removes `deletion_policy: retain` from"),
+        (old.protect && !new.protect).then_some("this change removes `protect` from"),
+        allows_repair
+            .then_some("this change lets drift repair destroy these resources without approval:"),
+        (before.is_stateful() && !after.is_stateful()).then_some(
+            "this change removes `stateful`, so these resources can be destroyed without approval:",
+        ),
+        stops_retaining.then_some("this change removes `deletion_policy: retain` from"),
     ];
     changes.into_iter().flatten().collect()
 }

@@ -52,7 +52,7 @@ pub(super) fn label_imports(
     for resource in resources.iter_mut().filter(|it| it.action == "create") {
         if let Some(id) = imported.get(&resource.name) {
             resource.action = "import".to_owned();
-            resource.because = format!("{id} is imported if it matches the template");
+            resource.because = format!("{id} will be imported if it matches the template");
         }
     }
 }

@@ -103,7 +103,7 @@ impl Planner<'_> {
             && may_be_enabled(&after, property)
         {
             change.add_reason(&format!(
-                "may adopt an existing object, because `{property}` is set"
+                "this resource may adopt an existing object, because `{property}` is set"
             ));
         }
         Ok(())

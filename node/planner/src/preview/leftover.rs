@@ -188,7 +188,9 @@ impl LeftoverSearch {
     fn add(&mut self, (name, type_name): (&str, &str), target: Option<SearchTarget>) {
         let risk = match &target {
             Some(target) => (target.provider).duplicate_risk(type_name, &target.properties),
-            None => Some(format!("objects of {type_name} cannot be searched for")),
+            None => Some(format!(
+                "Anneal cannot search for existing objects of type {type_name}"
+            )),
         };
         let risk = risk.map(|reason| (name.to_owned(), reason));
         self.results.may_duplicate.extend(risk);
@@ -247,12 +249,18 @@ impl LeftoverSearch {
         for resource in resources {
             if let Some(id) = found.physical_ids.get(&resource.name) {
                 resource.action = "take_back".to_owned();
-                resource.because = format!("adopts an object left by a lost cluster: {id}");
-            } else if let Some(reason) = found.inconclusive.get(&resource.name) {
                 resource.because =
-                    format!("could not check for an object left by a lost cluster: {reason}");
+                    format!("this resource adopts an object left by a lost cluster: {id}");
+            } else if let Some(reason) = found.inconclusive.get(&resource.name) {
+                resource.because = format!(
+                    "could not check whether the lost cluster already created this object: \
+                     {reason}"
+                );
             } else if let Some(reason) = found.may_duplicate.get(&resource.name) {
-                resource.because = format!("may duplicate an object of a lost cluster: {reason}");
+                resource.because = format!(
+                    "applying may create a duplicate if the lost cluster already created this \
+                     object: {reason}"
+                );
             }
         }
     }
@@ -348,7 +356,7 @@ impl SearchTarget {
     async fn search(&self, replica: &Replica, stack: &str) -> Result<Option<String>, String> {
         if let Some(host) = &self.remote_host {
             return Err(format!(
-                "host {host} will be searched when the cluster resumes"
+                "the check must run on host {host}, and is postponed until the cluster is resumed"
             ));
         }
         let cluster_id = &replica.addressee().cluster_id;

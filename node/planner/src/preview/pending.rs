@@ -24,7 +24,8 @@ use crate::submit::{SubmitError, property_path};
 
 const HEALTHY: ObservedState = ObservedState::Present { healthy: true };
 const UNFINISHED: &str = "an earlier update or repair has not completed";
-const DRIFT_UNDONE: &str = "the drift was undone, so the held replacement is no longer needed";
+const DRIFT_UNDONE: &str = "the drift was undone, so the replacement that was waiting for approval \
+    is no longer needed";
 
 /// The inputs of a plan that come from neither the submitted change nor storage: objects and data
 /// sources read during planning, and replacements that the operator requested.
@@ -109,8 +110,8 @@ impl Planner<'_> {
         if change.is_forced && (row.assignment.is_some() || row.observed == ObservedState::Unknown)
         {
             return Err(SubmitError::Argument(format!(
-                "cannot replace {name} until its last action has a result; run `anneal stack \
-                 explain`, and try again"
+                "cannot replace {name} while its last action is still running or has an unknown \
+                 outcome; run `anneal stack explain`, and try again"
             )));
         }
         change.is_only_repair = change.repairs_drift
@@ -118,7 +119,11 @@ impl Planner<'_> {
             && !self.is_redefined(name, definition)
             && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
         if let (Some(drift), "unchanged") = (drift, change.action) {
-            change.reason = format!("{}; the drift is only reported", describe(drift));
+            change.reason = format!(
+                "{}; the drift is only reported, not \
+                repaired",
+                describe(drift)
+            );
         }
         Ok(())
     }
@@ -240,7 +245,7 @@ impl Planner<'_> {
         if !drifted.is_empty() && !change.may_be_replaced {
             change.forcing = self.forcing_if_changed(definition, instances, &after, &drifted)?;
             if !change.forcing.is_empty() {
-                reason += ", and the provider may be unable to repair it in place";
+                reason += ", and the provider may be unable to repair the drift in place";
                 change.note_possible_replacement(reason.clone());
             }
         }
@@ -287,7 +292,9 @@ impl Planner<'_> {
                 UNFINISHED.clone_into(&mut change.reason);
             }
             _ if definition.policy.always_update => {
-                "updated by every submission".clone_into(&mut change.reason);
+                "this resource is updated on every apply, even if \
+                 unchanged"
+                    .clone_into(&mut change.reason);
             }
             _ => {}
         }

@@ -43,7 +43,10 @@ impl Planner<'_> {
         let after = evaluate(self.evaluator, &definition.body, &PlannedValues::new(self))?;
         let stored = self.stored_object(*id)?;
         let result = match self.pending_dependency(definition) {
-            Some(dependency) => Err(format!("read after {dependency} has changed")),
+            Some(dependency) => Err(format!(
+                "will be read during apply, after {dependency} has \
+                changed"
+            )),
             None if !after.unknown.is_empty() => Err(self.describe_unknown(definition)),
             None => self
                 .reread(name, definition, (instances, &stored), &after)?
@@ -66,7 +69,8 @@ impl Planner<'_> {
         }
         if change.action == "unchanged" {
             (change.action, change.drifted) = ("update", true);
-            "the result has changed".clone_into(&mut change.reason);
+            "the data source's result has changed since the last read"
+                .clone_into(&mut change.reason);
         }
         change.reference_id = reference_id.map(|id| KnownValue {
             value: id.into(),
@@ -167,7 +171,11 @@ impl Planner<'_> {
             return Ok(result.clone());
         }
         if !live.observations.is_on_this_host(row) {
-            return Ok(Err("the resource is bound to another host".to_owned()));
+            return Ok(Err(
+                "the resource can only be read on the host where it was \
+                created"
+                    .to_owned(),
+            ));
         }
         let before = self.applied_properties(*id)?;
         let request = ApplyRequest::Update {

@@ -88,7 +88,9 @@ impl Planner<'_> {
             return Ok(import.map(|_| PlannedChange {
                 has_unknown_values: true,
                 attributes: Some(Values::new()),
-                reason: "not verified, because a resource that it refers to is not adopted".into(),
+                reason: "cannot compare the imported object with the template, because the \
+                     resource depends on a resource that is not imported"
+                    .into(),
                 ..PlannedChange::new("import")
             }));
         }
@@ -228,7 +230,7 @@ async fn read_external(
     let request = refer::read_request(&after.type_name, id, &after.properties, Prior::default());
     match provider.read_external(ctx, request).await? {
         Observed::Present(found) => {
-            ctx.remark("the external object is only read");
+            ctx.remark("Anneal reads the external object but never modifies it");
             Ok((found.made, Vec::new()))
         }
         Observed::Absent { .. } => Err(Failure::refused(format!(

@@ -94,13 +94,17 @@ impl Planner<'_> {
         }
         if external_id.is_some() {
             return Ok(PlannedChange {
-                reason: "the external object is only read".to_owned(),
+                reason: "the resource has an external_id, so its object is read but never \
+                    modified"
+                    .to_owned(),
                 attributes: Some(Values::new()),
                 ..PlannedChange::new("update")
             });
         }
         if config.moves || self.changes_location(type_name, &applied_body, &definition.body) {
-            let because = "the provider configuration now targets a different location".to_owned();
+            let because = "the provider configuration now targets a different location, such as \
+                 another region or account"
+                .to_owned();
             return Ok(PlannedChange {
                 reason: because,
                 ..self.plan_replace(definition)
@@ -349,7 +353,10 @@ impl Planner<'_> {
             reason: match (is_being_deleted, stands_for(&definition.body)) {
                 (true, _) => "the existing object is being deleted".to_owned(),
                 (false, Some(id)) => {
-                    format!("references the external object {id}, which is only read")
+                    format!(
+                        "this resource references the external object {id}, which Anneal reads \
+                         but never modifies"
+                    )
                 }
                 (false, None) => String::new(),
             },

@@ -36,7 +36,9 @@ impl Planner<'_> {
         }
         if matches!(change.action, "unchanged" | "update") && self.may_cascade(definition) {
             change.note_possible_replacement(
-                "cannot be updated in place, and references an object that is replaced".to_owned(),
+                "this resource cannot be updated in place, and references an object that is \
+                 replaced"
+                    .to_owned(),
             );
         }
         Ok(())

@@ -326,12 +326,12 @@ impl ConstraintChecks {
         for (constraint, location) in self.unsupported {
             let entry = results
                 .inconclusive
-                .entry("no provider supports them".to_owned());
+                .entry("no provider supports these constraints".to_owned());
             let (_, constraints) = entry.or_insert_with(|| (location, BTreeSet::new()));
             constraints.insert(constraint);
         }
         if self.is_truncated {
-            let reason = format!("more than {MAX_CHECKS} distinct values");
+            let reason = format!("more than {MAX_CHECKS} distinct values have custom constraints");
             results.inconclusive.insert(reason, Default::default());
         }
         results

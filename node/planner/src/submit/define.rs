@@ -153,14 +153,14 @@ impl<'a> DefinitionBuilder<'a> {
             self.registry.provider(type_name),
         ) else {
             return Err(SubmitError::Internal(format!(
-                "type {type_name} was compiled but has no provider"
+                "internal error: type {type_name} was compiled but has no provider"
             )));
         };
         let runs_on_members = is_hosted(type_name) || schema.source.is_none();
         if self.is_delegated && runs_on_members && !schema.has_no_outside {
             let message = format!(
-                "{type_name} acts with the privileges of the cluster members, so it requires \
-                 a token issued by this cluster"
+                "{type_name} acts with the privileges of the cluster members, so Keystone users \
+                 cannot use it: it requires a token issued by this cluster"
             );
             self.add_problem(resource, PropertyPath::property("type"), message);
         }

@@ -176,8 +176,9 @@ pub enum SubmitError {
     },
     /// The change would remove stateful resources from a protected stack.
     #[error(
-        "the stack is protected, and this change would delete {}; in a separate change first, lift \
-         the protection (`--protect=false`) or keep the objects (`deletion_policy: retain`)",
+        "the stack is protected, and this change would delete {}; first apply a separate change \
+         that lifts the protection (`--protect=false`) or keeps the objects (`deletion_policy: \
+         retain`)",
         list_names(names)
     )]
     RemovesStateful {
@@ -188,7 +189,7 @@ pub enum SubmitError {
     #[error("stack {0} is being deleted")]
     Deleting(String),
     /// The history needed to restore this revision is no longer retained.
-    #[error("revision {0} is not kept any more")]
+    #[error("revision {0} is no longer in the stack's history")]
     RevisionGone(u64),
     /// Every attempt conflicted with a concurrent change to the stack.
     #[error("gave up after {0} attempts because the stack was modified concurrently; try again")]
@@ -325,7 +326,7 @@ pub(crate) fn from_propose_error(error: ProposeError) -> SubmitError {
     let outcome_unknown = matches!(error, ProposeError::Unknown | ProposeError::Undecided);
     let (reason, hint) = match error {
         ProposeError::TooLarge { .. } => {
-            return TooLarge::new("bytes in one log entry", COMMAND_BYTES).into();
+            return TooLarge::new("bytes in a single stack change", COMMAND_BYTES).into();
         }
         ProposeError::LevelTooLow { .. } => return SubmitError::Argument(message),
         ProposeError::NotLeader(hint) => ("not_leader", hint),

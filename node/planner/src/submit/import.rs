@@ -69,8 +69,8 @@ pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
         severity: "warning".to_owned(),
         code: anneal_template::ProblemCode::RollbackDisabled.to_string(),
         message: format!(
-            "on_failure is set to halt, because a rollback would delete {objects}. Pass \
-             `--on-failure rollback` again with the next change"
+            "Anneal changed on_failure from rollback to halt, because a rollback would delete \
+             {objects}. To re-enable rollbacks, pass `--on-failure rollback` with the next change"
         ),
         ..Default::default()
     }

@@ -35,16 +35,15 @@ pub(super) fn complete(
 ) -> Result<Option<ReceivedSubmission>, SubmitError> {
     let header = &received.header;
     if header.verb() == v1::Verb::Patch && header.keep_absent {
-        let message =
-            "a patch always keeps existing values, so `keep_absent` cannot be set on a patch";
+        let message = "remove `keep_absent` from the request: a patch always keeps existing values";
         return Err(SubmitError::Argument(message.to_owned()));
     }
     if !header.keep_absent {
         return match header.clear_parameters.is_empty() {
             true => Ok(None),
             false => Err(SubmitError::Argument(
-                "parameters can be cleared only in an update that keeps existing values; any \
-                 other update replaces all parameters"
+                "`clear_parameters` requires `keep_absent`; to reset a parameter in a full \
+                 update, omit the parameter"
                     .to_owned(),
             )),
         };

@@ -358,8 +358,8 @@ impl Claim {
                     sleep(POLL_INTERVAL).await
                 }
                 _ => {
-                    let message = "this member has no memory for another upload in this namespace; \
-                                   try again when the earlier ones have ended";
+                    let message = "this member does not have enough memory for another upload in \
+                        this namespace; try again when the uploads in progress have finished";
                     return Err(busy(message.to_owned()));
                 }
             }

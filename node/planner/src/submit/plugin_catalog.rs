@@ -154,8 +154,8 @@ impl Catalog for PluginCatalog<'_> {
         }
         if self.is_delegated {
             return Err(format!(
-                "{source} runs on the cluster members, so it requires a token issued by this \
-                 cluster"
+                "{source} runs on the cluster members, so Keystone users cannot use it: it \
+                 requires a token issued by this cluster"
             ));
         }
         let Some(hosts) = self.hosts else {

@@ -475,7 +475,9 @@ pub(crate) fn resolve_base(
     let name = || header.name.as_str().into();
     match (header.verb(), &current_stack) {
         (v1::Verb::Unspecified, _) => {
-            let message = "the submission does not specify a verb".to_owned();
+            let message = "the request does not specify an operation: set `verb` in its \
+                header"
+                .to_owned();
             return Err(SubmitError::Argument(message));
         }
         (v1::Verb::Create, Some(_)) => {

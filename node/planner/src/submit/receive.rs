@@ -170,7 +170,7 @@ fn check(subject: &str, name: &str, is_valid_first: fn(char) -> bool) -> Result<
         "a letter"
     };
     Err(SubmitError::Argument(format!(
-        "invalid {subject} `{shown}`: it must start with {first}, contain only letters, \
+        "invalid {subject} `{shown}`: the name must start with {first}, contain only letters, \
          digits, `_`, `.` or `-`, and have at most {NAME_LIMIT} characters"
     )))
 }
@@ -190,10 +190,11 @@ fn check_verb_fields(header: &v1::SubmitHeader, has_documents: bool) -> Result<(
         || header.options.is_some_and(|it| it != Default::default());
     let message = match header.verb() {
         v1::Verb::Delete | v1::Verb::Rollback if has_inputs => {
-            "deleting or rolling back a stack takes no template, parameters, imports or options"
+            "a request to delete or roll back a stack must not include a template, parameters, \
+             imports or options"
         }
         v1::Verb::Delete if !header.replace.is_empty() => {
-            "resources cannot be replaced while their stack is deleted"
+            "a request to delete a stack cannot also replace resources: remove the `replace` option"
         }
         verb if verb != v1::Verb::Rollback && header.to_revision.is_some() => {
             "`to_revision` applies only to a rollback"
@@ -333,8 +334,8 @@ impl SubmissionReceiver {
                 Ok(())
             }
             _ => Err(SubmitError::Argument(
-                "unexpected chunk: a submission must consist of one header, the documents, \
-                 and an end marker"
+                "unexpected message in the upload: a submission must consist of one header, the \
+                 documents, and an end marker"
                     .to_owned(),
             )),
         }
@@ -350,7 +351,8 @@ impl SubmissionReceiver {
         });
         let Some(text) = text else {
             return Err(SubmitError::Argument(format!(
-                "the chunk of `{}` at offset {} does not continue the previous chunk",
+                "the upload of `{}` is out of order: the data at offset {} does not continue the \
+                 previous data",
                 part.name, part.offset
             )));
         };
@@ -445,7 +447,8 @@ impl SubmissionReceiver {
             match text.kind {
                 Kind::Template | Kind::Unspecified => document = Some(text.into_file()),
                 Kind::PlanRecord | Kind::TerraformState => {
-                    let message = "a plan record or a state file requires `configuration`";
+                    let message = "a saved plan or a state file can only be submitted with a \
+                        Terraform configuration: set `configuration` in the request header";
                     return Err(SubmitError::Argument(message.to_owned()));
                 }
                 Kind::Export => {

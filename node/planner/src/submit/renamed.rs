@@ -106,8 +106,9 @@ pub(super) fn check_deferred(
         });
         if has_members {
             return Err(SubmitError::Argument(format!(
-                "cannot rename {old} to {new}: its contents depend on a value that is not known \
-                 yet; rename it and change its properties in separate updates"
+                "cannot rename {old} to {new}: its nested resources depend on a value that is \
+                 not known yet; rename the resource and change its properties in separate \
+                 updates"
             )));
         }
     }
@@ -158,14 +159,14 @@ fn explicit_moves(
                 continue;
             }
             Some(new_type) => {
-                format!("the type would change from {old_type} to {new_type} in {new}")
+                format!("the object has type {old_type}, but {new} has type {new_type}")
             }
             None => {
                 let existing = stored.desired(current.id, new).and_then(|it| it.definition);
                 // If the move's target has no definition, a condition has disabled it. Ignore the
                 // move in that case, so that the old resource is deleted.
                 let Some(_) = existing else { continue };
-                format!("{new} already exists and has its own object")
+                format!("a resource named {new} already exists")
             }
         };
         return Err(SubmitError::Argument(format!(
@@ -307,12 +308,12 @@ mod tests {
         };
         assert_eq!(
             message(other_type),
-            "moved.a: cannot move the object to c: the type would change from \
-             OS::Heat::RandomString to OS::Heat::None in c"
+            "moved.a: cannot move the object to c: the object has type OS::Heat::RandomString, but \
+             c has type OS::Heat::None"
         );
         assert_eq!(
             message(target_exists),
-            "moved.a: cannot move the object to b: b already exists and has its own object"
+            "moved.a: cannot move the object to b: a resource named b already exists"
         );
     }
 

@@ -138,9 +138,9 @@ fn recorded(reference: &str, before: Option<&ParameterValues>) -> Result<Rc<Sour
     let source = before.and_then(|values| SourceStack::load(reference, values));
     source.map(Rc::new).ok_or_else(|| {
         format!(
-            "the last update did not read stack {reference}, and an automatic change cannot read \
-             other stacks; refer to {reference} in the root template, and pass its outputs as \
-             parameters"
+            "cannot read stack {reference}: a nested template that is evaluated during the \
+             apply can use only the outputs that were read at plan time. Read the outputs in the \
+             root template, and pass them to the nested template as parameters"
         )
     })
 }

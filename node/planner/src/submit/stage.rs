@@ -61,7 +61,7 @@ pub(crate) fn check(difference: &Difference) -> Result<(), TooLarge> {
     }
     if head + parameters > MAX_UNSPLITTABLE_BYTES {
         return too_large(
-            "bytes in the template outside its resources and the parameters together".into(),
+            "bytes in the parameters and the template combined, excluding `resources`".into(),
         );
     }
     let imports = difference.imports.iter();
@@ -272,7 +272,7 @@ mod tests {
         large.head = Some(half.clone());
         assert_eq!(check(&large), Ok(()));
         large.parameters = Some(half);
-        assert!(message(&large).ends_with("and the parameters together"));
+        assert!(message(&large).ends_with("combined, excluding `resources`"));
         let body: &'static str = Box::leak("x".repeat(MAX_UNSPLITTABLE_BYTES + 1).into_boxed_str());
         let mut large = difference(1, "b");
         large.set.push(resource("huge", body));

@@ -49,8 +49,9 @@ impl Submitter {
             Err(error) => outcome.warnings.push(v1::Problem {
                 severity: "warning".to_owned(),
                 message: format!(
-                    "the change was accepted, but a part of its plan was not recorded ({error}); \
-                     plan and apply again, or run `anneal stack approve`"
+                    "the change was accepted, but some planned actions or approvals were not \
+                     recorded ({error}); plan and apply again, or run `anneal stack approve` if \
+                     actions are waiting for approval"
                 ),
                 code: anneal_template::ProblemCode::PreviewIncomplete.to_string(),
                 ..Default::default()

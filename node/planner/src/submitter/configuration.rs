@@ -75,8 +75,8 @@ impl Submitter {
         received: &Arc<ReceivedSubmission>,
     ) -> Result<ConfigurationChange, SubmitError> {
         if received.header.plan_id.is_none() || received.document.data.is_empty() {
-            let message = "applying a Terraform configuration requires the plan id and the plan \
-                           record of a preview";
+            let message = "cannot apply a Terraform configuration without a plan: request a \
+                 plan first, then submit the returned plan and its id";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let prepared = self.prepare_configuration(received, true).await?;

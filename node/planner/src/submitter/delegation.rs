@@ -87,7 +87,9 @@ impl Submitter {
             }
         }
         let change = decode(encoded.into()).ok_or_else(|| {
-            SubmitError::Internal("the planning member returned an invalid change".to_owned())
+            SubmitError::Internal(
+                "cannot decode the plan received from another cluster member".to_owned(),
+            )
         })?;
         self.deduplicated(context.request, async {
             // Check that the stack was not deleted and recreated since planning. The state machine

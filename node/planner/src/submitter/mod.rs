@@ -346,7 +346,8 @@ impl Submitter {
         received: ReceivedSubmission,
     ) -> Result<Vec<v1::Problem>, SubmitError> {
         if received.header.configuration.is_some() {
-            let message = "members do not validate Terraform configurations: request a preview";
+            let message = "the cluster can validate only templates: to check a Terraform \
+                configuration, run `anneal plan`";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let received = Arc::new(received);
@@ -591,7 +592,7 @@ fn to_submit_outcome(committed: Committed) -> Result<SubmitOutcome, SubmitError>
         }),
         Outcome::Rejected(rejection) => Err(rejection.into()),
         other => Err(SubmitError::Internal(format!(
-            "unexpected outcome for a stack change: {other:?}"
+            "internal error: unexpected outcome for a stack change: {other:?}"
         ))),
     }
 }

@@ -96,9 +96,9 @@ impl AppliedLocation {
             let applied = applied.as_deref().or_else(|| entry["digest"].as_str());
             if config.pointer(pointer).map(digest).as_deref() != applied {
                 return Err(Failure::refused(format!(
-                    "the provider was not called, because {pointer} in its configuration is no \
-                     longer the address of this object. Restore the previous value. To move the \
-                     object, remove the resource before you change the address"
+                    "the provider setting {pointer} has changed and no longer points to where this \
+                     object was created. Restore the previous value. To use the new location, \
+                     remove the resource first, then change the setting and add the resource again"
                 )));
             }
         }

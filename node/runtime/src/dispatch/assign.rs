@@ -179,7 +179,10 @@ impl Assigner {
                 ..
             }) => outcomes,
             Ok(Committed { outcome, .. }) => {
-                anneal_telemetry::error!(?outcome, "unexpected outcome for an assignment proposal");
+                anneal_telemetry::error!(
+                    ?outcome,
+                    "internal error: unexpected result when assigning actions"
+                );
                 Vec::new()
             }
             Err(error) => {

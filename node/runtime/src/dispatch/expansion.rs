@@ -59,7 +59,8 @@ pub(super) async fn run(
                     unsettled.insert(stack, waiting);
                 }
                 Err(error) => {
-                    anneal_telemetry::warn!(%stack, error, "failed to recompile stack with deferred values; will retry");
+                    anneal_telemetry::warn!(%stack, error,
+                        "failed to update stack with values known only after apply; will retry");
                     backoffs.insert(stack, Instant::now() + RETRY_DELAY);
                 }
             }

@@ -56,10 +56,10 @@ pub(super) async fn run(
 }
 
 async fn expire(replica: &Replica, leadership: &Leadership, hub: &EngineHub, engine: EngineRef) {
-    anneal_telemetry::warn!(%engine, "lease has run out; expiring engine");
+    anneal_telemetry::warn!(%engine, "engine did not renew its lease; marking it as expired");
     let proposed = replica.propose_as(leadership, CommandKind::ExpireEngine(engine));
     if let Err(error) = proposed.await {
-        anneal_telemetry::warn!(%engine, %error, "failed to commit engine expiry; retrying");
+        anneal_telemetry::warn!(%engine, %error, "failed to mark the engine as expired; retrying");
         hub.with_table(|table| table.retry_expiry(engine));
         tokio::time::sleep(RETRY_DELAY).await;
     }

@@ -59,7 +59,7 @@ pub(super) async fn run(
             }
             anneal_telemetry::info!(%stack, "rolling back");
             if let Err(error) = rollbacks.roll_back(&leadership, stack).await {
-                anneal_telemetry::warn!(%stack, error, "failed to commit rollback; retrying");
+                anneal_telemetry::warn!(%stack, error, "failed to start rollback; retrying");
                 backoffs.insert(stack, Instant::now() + RETRY_DELAY);
             }
         }

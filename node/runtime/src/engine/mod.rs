@@ -167,7 +167,7 @@ pub(crate) fn start_engine(
     let tasks = [
         ("the executor", executor),
         ("the drift reader", reader),
-        ("the provider change listener", listener),
+        ("the task that watches providers for changes", listener),
         ("the leader connection", link),
         ("the lease watchdog", guard),
     ];

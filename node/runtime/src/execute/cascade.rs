@@ -61,9 +61,9 @@ pub(super) async fn add_dependents(
     match found.create_first {
         Some(dependent) if found.forces_delete_first => {
             return outcome::permanent_failure(format!(
-                "the resource must be deleted before it is replaced, but {dependent} depends \
-                 on it and must stay until its own replacement exists. Use the same \
-                 replacement_policy for both resources"
+                "conflicting replacement order: this resource must be deleted before it is \
+                 recreated, but its dependent {dependent} cannot be deleted until a new \
+                 {dependent} exists. Use the same replacement_policy for both resources"
             ));
         }
         // A dependent's replacement must be created before its old object is deleted. Clear

@@ -214,8 +214,8 @@ pub(super) fn spare_shared_object(
     }
     let other = replica.read(|machine| machine.co_owner(assignment.instance))?;
     let remark = format!(
-        "the object was left in place: instance {other} has the same id, and deletes the \
-         object when it is removed"
+        "the object was left in place: instance {other} has the same id, so the object will be \
+         deleted with that instance"
     );
     Some(ActionResult::Done(ReportedObject {
         remark: Some(remark.into()),

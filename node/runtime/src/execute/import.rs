@@ -41,8 +41,8 @@ pub(super) fn result(
 /// Returns the error message for when a provider wants to replace an object that was just imported.
 pub(super) fn not_replaced(because: &[PropertyPath]) -> String {
     format!(
-        "the imported object was left untouched: a change of {} would replace it. Declare the object \
-         as it is, or replace it with `anneal resource mark`",
+        "the imported object was left untouched: a change of {} would replace it. Change the \
+         template to match the object, or run `anneal resource mark` to request a replacement",
         joined(because)
     )
 }

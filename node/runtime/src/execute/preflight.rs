@@ -51,11 +51,11 @@ pub(crate) enum DeclineReason {
     DependencyChanged(Text),
     /// The action was assigned as part of a sequence (a chunk), and an earlier action in that
     /// sequence did not succeed or is waiting for a signal.
-    #[error("instance {0}, an earlier step in the same chunk, is not ready")]
+    #[error("this action must wait for instance {0}, which is not ready")]
     Predecessor(InstanceId),
     /// The update was assigned before its dependencies had finished. Their results now differ from
     /// the expected values, or make the update unnecessary.
-    #[error("the earlier steps in the same chunk did not produce the expected values")]
+    #[error("the update was scheduled in advance, but its dependencies returned unexpected values")]
     UnexpectedInputs,
     /// Another instance still depends on the instance to be deleted.
     #[error("still required by instance {0}")]

@@ -135,8 +135,9 @@ fn ownership_conflict(
                 &request.snapshot.assignment.name,
             );
             let message = format!(
-                "{id} belongs to a stack of the cluster in {}, and was left unchanged. If that \
-                 cluster no longer manages it: `anneal stack import {stack} {resource} {id}`",
+                "{id} belongs to another cluster (data directory {}), and was left unchanged. If \
+                 that cluster no longer manages the object, run `anneal stack import {stack} \
+                 {resource} {id}`",
                 data_dir.display()
             );
             (message, false)

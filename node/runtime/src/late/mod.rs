@@ -68,7 +68,8 @@ async fn sweep(evaluator: Arc<dyn LateEvaluator>) {
         tokio::time::sleep(SWEEP_INTERVAL).await;
         let evaluator = Arc::clone(&evaluator);
         if let Err(error) = spawn_blocking(move || evaluator.sweep()).await {
-            anneal_telemetry::warn!(%error, "failed to release late inputs");
+            anneal_telemetry::warn!(%error, "failed to discard unused ephemeral and write-only \
+                values");
         }
     }
 }

@@ -180,8 +180,8 @@ impl Configured {
     fn describe(&self, failure: Failure) -> Failure {
         let mut failure = redact(failure, &self.values);
         if let Some(cause) = &self.fallback {
-            let note =
-                "\nThe call used the credentials of the plan, because renewing them failed: ";
+            let note = "\nThe provider used the credentials obtained during planning, because \
+                        renewing them failed: ";
             failure.message = [&failure.message, note, &cause.message].concat();
         }
         failure

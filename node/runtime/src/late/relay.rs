@@ -68,7 +68,10 @@ impl Relay {
             }
         }
         let response = result.map_err(|status| {
-            transient(format!("cannot evaluate late inputs: {}", status.message()))
+            transient(format!(
+                "cannot evaluate the resource's ephemeral or write-only values: {}",
+                status.message()
+            ))
         })?;
         decode(response)
     }
@@ -157,7 +160,9 @@ fn decode(response: LateInputResponse) -> Result<LateValues, Failure> {
     let values = response.values.into_iter();
     let values = values.map(|(pointer, text)| Some((pointer, serde_json::from_str(&text).ok()?)));
     let values: Option<LateValues> = values.collect();
-    let mut values = values.ok_or_else(|| transient("a late input is malformed".to_owned()))?;
+    let mut values = values.ok_or_else(|| {
+        transient("internal error: an ephemeral or write-only value is not valid JSON".to_owned())
+    })?;
     values.sort_by(|a, b| a.0.cmp(&b.0));
     Ok(values)
 }

@@ -201,7 +201,7 @@ fn follow_leader(replica: &Replica) -> watch::Receiver<Option<u64>> {
             }
         }
     });
-    replica.supervise_finite("the engine's leader watcher", follow);
+    replica.supervise_finite("the task that notifies the engine of a new leader", follow);
     leader
 }
 
@@ -225,7 +225,10 @@ fn follow_engines(replica: &Replica) -> watch::Receiver<u64> {
             }
         }
     });
-    replica.supervise_finite("the engine's registration watcher", follow);
+    replica.supervise_finite(
+        "the task that checks whether the engine is still registered",
+        follow,
+    );
     engines
 }
 

@@ -66,11 +66,11 @@ pub enum RenewalDecision {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RenewalRejection {
     /// The engine's expiry has been proposed, and may already be applied on other replicas.
-    #[error("the engine is being expired")]
+    #[error("the leader has already declared the engine's lease expired")]
     Expiring,
     /// The engine's replica is not making progress, so the engine cannot see new or revoked
     /// assignments.
-    #[error("the engine's applied index is not advancing")]
+    #[error("the engine's member has stopped applying Raft log entries")]
     ReplicaStalled,
     /// No quorum has acknowledged this leader recently, so another member may already be the
     /// leader.
@@ -78,7 +78,7 @@ pub enum RenewalRejection {
     NoQuorum,
     /// The engine is not registered, or the heartbeat belongs to another registration of the same
     /// engine.
-    #[error("this incarnation is not registered")]
+    #[error("the engine is not registered, or its heartbeat uses an outdated registration")]
     NotRegistered,
 }
 

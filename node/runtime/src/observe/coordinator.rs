@@ -351,7 +351,8 @@ impl DriftCoordinator {
                     let policy = self.replica.read(|it| Policy::of_stack(it, target.stack));
                     let pool = (policy.pool).map_or(String::new(), |it| format!(" in pool {it}"));
                     let type_name = &target.type_name;
-                    let reason = format!("no live engine{host}{pool} offers the type {type_name}");
+                    let reason =
+                        format!("no live engine{host}{pool} supports resource type {type_name}");
                     refused.push((target, reason));
                 }
             }

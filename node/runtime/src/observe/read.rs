@@ -229,7 +229,9 @@ impl DriftReader {
                     .is_some_and(|current| current.id == instance)
                 && resource.phase == Some(Phase::Settled);
             if !readable {
-                return Err(skipped("the instance is not settled"));
+                return Err(skipped(
+                    "the resource has a pending, running or failed change",
+                ));
             }
             let source = |reference: &Reference| {
                 (
@@ -361,7 +363,13 @@ impl DriftReader {
             return Ok(Ok(ResolvedConfig::default()));
         };
         let parameters = stored_parameters(&self.replica.rows().newest(), settled.parameters)?;
-        let changed = || RefreshOutcome::Skipped("the stack has just changed".to_owned());
+        let changed = || {
+            RefreshOutcome::Skipped(
+                "the stack changed before the resource could be \
+            read"
+                    .to_owned(),
+            )
+        };
         if declared.computed().is_none() {
             return Ok(ResolvedConfig::resolve(declared, &parameters).ok_or_else(changed));
         }

@@ -47,7 +47,11 @@ fn grant(grant: &Grant) -> proto::Grant {
 
 fn read_grant(grant: proto::Grant) -> Result<Grant, DecodeError> {
     let role = match parts::read_enum::<proto::AccessRole>(grant.role, "role")? {
-        proto::AccessRole::Unspecified => return Err(DecodeError::Missing("a role")),
+        proto::AccessRole::Unspecified => {
+            return Err(DecodeError::Missing(
+                "the `role` field of an access grant is missing",
+            ));
+        }
         proto::AccessRole::Viewer => Role::Viewer,
         proto::AccessRole::Planner => Role::Planner,
         proto::AccessRole::Operator => Role::Operator,

@@ -68,7 +68,10 @@ pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
 
 pub(super) fn read_change_stack(change: proto::ChangeStack) -> Result<ChangeStack, DecodeError> {
     use change_stack::Change as From;
-    let to = match required(change.change, "the kind of a stack change")? {
+    let to = match required(
+        change.change,
+        "a `ChangeStack` command is missing its `change` field",
+    )? {
         From::Create(difference) => Change::Create {
             difference: read_difference(Some(difference))?,
         },
@@ -149,7 +152,10 @@ pub(super) fn commit_staged(commit: &CommitStaged) -> proto::CommitStaged {
 }
 
 pub(super) fn read_commit_staged(commit: proto::CommitStaged) -> Result<CommitStaged, DecodeError> {
-    let change = read_change_stack(required(commit.change, "the change of a commit")?)?;
+    let change = read_change_stack(required(
+        commit.change,
+        "the `change` field of a commit command is missing",
+    )?)?;
     Ok(CommitStaged {
         stage: parts::read_request(&commit.stage)?,
         parts: commit.parts,
@@ -176,7 +182,10 @@ fn from_difference(difference: &Difference) -> proto::Difference {
 }
 
 fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, DecodeError> {
-    let difference = required(difference, "the difference of a change")?;
+    let difference = required(
+        difference,
+        "a `ChangeStack` command is missing its `difference` field",
+    )?;
     Ok(Difference {
         set: difference
             .set
@@ -212,7 +221,10 @@ fn read_set_resource(resource: proto::SetResource) -> Result<SetResource, Decode
     Ok(SetResource {
         name: resource.name.into(),
         definition: resource.definition.map(read_definition).transpose()?,
-        fragment: read_blob(required(resource.fragment, "the fragment of a resource")?)?,
+        fragment: read_blob(required(
+            resource.fragment,
+            "the `fragment` field of a resource is missing",
+        )?)?,
         parameters_used: parts::read_texts(resource.parameters_used),
     })
 }

@@ -336,7 +336,10 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
         },
         Kind::CreateToken(create) => CommandKind::CreateToken {
             request: parts::read_request(&create.request)?,
-            token: access::read_token(required(create.token, "a token")?)?,
+            token: access::read_token(required(
+                create.token,
+                "a `CreateToken` command is missing its `token` field",
+            )?)?,
         },
         Kind::RevokeToken(revoke) => CommandKind::RevokeToken {
             request: parts::read_request(&revoke.request)?,
@@ -344,7 +347,10 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
         },
         Kind::RevokeCertificate(revoke) => CommandKind::RevokeCertificate {
             request: parts::read_request(&revoke.request)?,
-            certificate: access::read_revoked(required(revoke.certificate, "a certificate")?)?,
+            certificate: access::read_revoked(required(
+                revoke.certificate,
+                "a certificate is missing",
+            )?)?,
         },
         Kind::Signal(signal) => CommandKind::Signal {
             request: parts::read_request(&signal.request)?,
@@ -386,8 +392,14 @@ fn read_kind(kind: Kind) -> Result<CommandKind, DecodeError> {
             }
         }
         Kind::Asked(audited) => {
-            let command = required(audited.command, "the inner command of an audited request")?;
-            let kind = required(command.kind, "the inner command of an audited request")?;
+            let command = required(
+                audited.command,
+                "a Raft log entry is missing its `command` field",
+            )?;
+            let kind = required(
+                command.kind,
+                "a Raft log entry is missing its `command` field",
+            )?;
             CommandKind::Audited {
                 caller: audited.by.into(),
                 trace: parts::read_optional_text(audited.trace),
@@ -451,7 +463,7 @@ fn assign_item(item: &AssignItem) -> proto::AssignItem {
 
 fn read_assign_item(item: proto::AssignItem) -> Result<AssignItem, DecodeError> {
     use assign_item::Work;
-    let work = match required(item.work, "the work of an assignment")? {
+    let work = match required(item.work, "the `work` field of an assignment is missing")? {
         Work::Make(make) => AssignWork::Apply {
             resource: ResourceId(make.resource),
             definition: parts::read_digest(&make.definition)?,

@@ -95,7 +95,7 @@ fn step(step: &PlannedStep) -> proto::PlannedStep {
 fn read_steps(steps: Vec<proto::PlannedStep>) -> Result<Vec<PlannedStep>, DecodeError> {
     let read = |step: proto::PlannedStep| {
         let instances = read_instance_ids(step.instances).into();
-        let actions = match parts::read_enum(step.kind, "kind of a step")? {
+        let actions = match parts::read_enum(step.kind, "plan step kind")? {
             proto::StepKind::DeleteFirst => StepActions::DeleteFirst(instances),
             proto::StepKind::DeleteLast => StepActions::DeleteLast(instances),
             proto::StepKind::Apply => {
@@ -165,7 +165,7 @@ pub(super) fn cause(cause: Cause) -> proto::Cause {
 }
 
 pub(super) fn read_cause(cause: proto::Cause) -> Result<Cause, DecodeError> {
-    let origin = match parts::read_enum(cause.origin, "origin of a change")? {
+    let origin = match parts::read_enum(cause.origin, "change origin")? {
         proto::Origin::Submission => Origin::Submission,
         proto::Origin::Plan => Origin::Plan,
         proto::Origin::Automatic => Origin::Automatic,

@@ -200,7 +200,11 @@ pub(super) fn action(action: Action) -> i32 {
 
 pub(super) fn read_action(value: i32) -> Result<Action, DecodeError> {
     Ok(match parts::read_enum::<proto::Action>(value, "action")? {
-        proto::Action::Unspecified => return Err(DecodeError::Missing("an action")),
+        proto::Action::Unspecified => {
+            return Err(DecodeError::Missing(
+                "a stored record is missing its `action` field",
+            ));
+        }
         proto::Action::Create => Action::Create,
         proto::Action::Update => Action::Update,
         proto::Action::Delete => Action::Delete,

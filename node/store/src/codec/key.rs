@@ -123,9 +123,9 @@ pub fn encode(key: &RowKey) -> Vec<u8> {
 
 /// Decodes a row key produced by [`encode`].
 pub fn decode(key: &[u8]) -> Result<RowKey, DecodeError> {
-    let (&kind, parts) = key
-        .split_first()
-        .ok_or(DecodeError::Missing("the kind of a row"))?;
+    let (&kind, parts) = key.split_first().ok_or(DecodeError::Missing(
+        "the type prefix of a database key is missing",
+    ))?;
     let mut parts = KeyReader(parts);
     let key = match kind {
         CLUSTER => RowKey::Cluster,

@@ -35,8 +35,8 @@ pub enum DecodeError {
     /// The bytes are not a valid message.
     #[error("malformed message: {0}")]
     Malformed(String),
-    /// A required field is absent.
-    #[error("{0} is missing")]
+    /// A required field is absent. Holds the complete error message.
+    #[error("{0}")]
     Missing(&'static str),
     /// A field holds a value that this release does not know.
     #[error("{field} {value} is unknown to this release")]
@@ -78,7 +78,7 @@ pub fn decode_strict<M: Message + Default>(bytes: impl Buf) -> Result<M, DecodeE
     }
 }
 
-/// Unwraps a required field, or returns an error that names the field.
-pub(crate) fn required<T>(value: Option<T>, name: &'static str) -> Result<T, DecodeError> {
-    value.ok_or(DecodeError::Missing(name))
+/// Unwraps a required field, or fails with `message` if the field is absent.
+pub(crate) fn required<T>(value: Option<T>, message: &'static str) -> Result<T, DecodeError> {
+    value.ok_or(DecodeError::Missing(message))
 }

@@ -78,7 +78,9 @@ pub(super) fn last_action(last: &LastAction) -> proto::LastAction {
 pub(super) fn read_last_action(last: proto::LastAction) -> Result<LastAction, DecodeError> {
     let action = read_action(last.action)?;
     Ok(LastAction {
-        action: action.ok_or(DecodeError::Missing("the action of a stack"))?,
+        action: action.ok_or(DecodeError::Missing(
+            "the `action` field of a stack's last operation is missing",
+        ))?,
         since: last.since,
         result: read_action_result(last.end)?,
         wall_ms: last.wall_ms,

@@ -91,7 +91,7 @@ pub(super) fn read_engine(engine: Option<proto::EngineRef>) -> Result<EngineRef,
     let proto::EngineRef {
         member,
         incarnation,
-    } = required(engine, "an engine")?;
+    } = required(engine, "a protobuf message is missing its `engine` field")?;
     Ok(EngineRef {
         member,
         incarnation,
@@ -326,7 +326,7 @@ pub(super) fn settings(settings: &Settings) -> proto::Settings {
 }
 
 pub(super) fn read_settings(settings: Option<proto::Settings>) -> Result<Settings, DecodeError> {
-    let settings = required(settings, "the settings")?;
+    let settings = required(settings, "the `settings` field is missing")?;
     let defaults = Settings::implicit();
     Ok(Settings {
         request_window_ms: settings.request_window_ms,
@@ -359,7 +359,11 @@ pub(super) fn error_class(class: ErrorClass) -> i32 {
 pub(super) fn read_error_class(value: i32) -> Result<ErrorClass, DecodeError> {
     Ok(
         match read_enum::<proto::ErrorClass>(value, "error class")? {
-            proto::ErrorClass::Unspecified => return Err(DecodeError::Missing("an error class")),
+            proto::ErrorClass::Unspecified => {
+                return Err(DecodeError::Missing(
+                    "a failure record is missing its `class` field",
+                ));
+            }
             proto::ErrorClass::Transient => ErrorClass::Transient,
             proto::ErrorClass::Quota => ErrorClass::Quota,
             proto::ErrorClass::Permanent => ErrorClass::Permanent,

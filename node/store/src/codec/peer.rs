@@ -28,7 +28,10 @@ pub fn read_append_request(
     request: proto::AppendRequest,
 ) -> Result<AppendEntriesRequest<TypeConfig>, DecodeError> {
     Ok(AppendEntriesRequest {
-        vote: read_vote(required(request.vote, "the vote of an append request")?),
+        vote: read_vote(required(
+            request.vote,
+            "the `vote` field of a Raft append request is missing",
+        )?),
         prev_log_id: request.previous.map(read_log_id),
         entries: request
             .entries
@@ -59,7 +62,10 @@ pub fn read_append_response(
 ) -> Result<StreamAppendResult<TypeConfig>, DecodeError> {
     use proto::append_response::Result;
     Ok(
-        match required(response.result, "the result of an append response")? {
+        match required(
+            response.result,
+            "the `result` field of a Raft append response is missing",
+        )? {
             Result::Matched(matched) => Ok(matched.last.map(read_log_id)),
             Result::Conflict(id) => Err(StreamAppendError::Conflict(read_log_id(id))),
             Result::HigherVote(higher) => Err(StreamAppendError::HigherVote(read_vote(higher))),
@@ -81,7 +87,10 @@ pub fn read_vote_request(
     request: proto::VoteRequest,
 ) -> Result<VoteRequest<TypeConfig>, DecodeError> {
     Ok(VoteRequest {
-        vote: read_vote(required(request.vote, "the vote of a vote request")?),
+        vote: read_vote(required(
+            request.vote,
+            "the `vote` field of a Raft vote request is missing",
+        )?),
         last_log_id: request.last.map(read_log_id),
         leadership_transfer: request.leadership_transfer,
     })
@@ -101,7 +110,10 @@ pub fn read_vote_response(
     response: proto::VoteResponse,
 ) -> Result<VoteResponse<TypeConfig>, DecodeError> {
     Ok(VoteResponse {
-        vote: read_vote(required(response.vote, "the vote of a vote response")?),
+        vote: read_vote(required(
+            response.vote,
+            "the `vote` field of a Raft vote response is missing",
+        )?),
         vote_granted: response.granted,
         last_log_id: response.last.map(read_log_id),
     })
@@ -122,7 +134,10 @@ pub fn transfer_request(
 pub fn read_transfer_request(
     request: proto::TransferLeaderRequest,
 ) -> Result<TransferLeaderRequest<TypeConfig>, DecodeError> {
-    let from = read_vote(required(request.from, "the leader's vote")?);
+    let from = read_vote(required(
+        request.from,
+        "the `from` field of a leadership transfer request is missing",
+    )?);
     Ok(TransferLeaderRequest::new(
         from,
         request.to,
@@ -160,8 +175,14 @@ pub fn read_transfer_response(
     Ok(match response.refusal {
         None => Ok(()),
         Some(Refusal::VoteChanged(refusal)) => Err(TransferLeaderError::VoteChanged {
-            expected: read_vote(required(refusal.expected, "the expected vote")?),
-            actual: read_vote(required(refusal.found, "the actual vote")?),
+            expected: read_vote(required(
+                refusal.expected,
+                "the `expected` field of a leadership transfer response is missing",
+            )?),
+            actual: read_vote(required(
+                refusal.found,
+                "the `found` field of a leadership transfer response is missing",
+            )?),
         }),
         Some(Refusal::LogNotFlushed(refusal)) => Err(TransferLeaderError::LogNotFlushed {
             expected: refusal.expected.map(read_log_id),

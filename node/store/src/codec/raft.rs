@@ -91,12 +91,12 @@ pub fn entry(entry: &Entry) -> proto::Entry {
 /// Converts a log entry from protobuf.
 pub fn read_entry(entry: proto::Entry) -> Result<Entry, DecodeError> {
     use proto::entry::Payload;
-    let payload = match required(entry.payload, "the payload of a log entry")? {
+    let payload = match required(entry.payload, "the payload of a log entry is missing")? {
         Payload::Blank(proto::Blank {}) => EntryPayload::Blank,
         Payload::Command(command) => EntryPayload::Normal(Proposal { command }),
         Payload::Membership(value) => EntryPayload::Membership(read_membership(value)?),
     };
-    let log_id = read_log_id(required(entry.id, "the id of a log entry")?);
+    let log_id = read_log_id(required(entry.id, "the id of a log entry is missing")?);
     Ok(Entry { log_id, payload })
 }
 
@@ -228,7 +228,7 @@ pub fn read_sealed_record(index: u64, record: Bytes, seals: &Seals) -> Result<En
     }
     let entry = read_entry(decode_strict(body)?)?;
     if entry.log_id.index != index {
-        return corrupt("the entry has a different index");
+        return corrupt("the log entry's index does not match its storage key");
     }
     Ok(entry)
 }

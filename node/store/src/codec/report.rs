@@ -67,7 +67,10 @@ pub fn read_report(item: proto::Report) -> Result<ReportItem, DecodeError> {
         token: Token(item.token),
         engine: parts::read_engine(item.engine)?,
         result: read_result(
-            required(item.result, "the result of a report")?,
+            required(
+                item.result,
+                "the `result` field of an action report is missing",
+            )?,
             item.is_repair,
             item.is_requested,
             item.may_share_name,
@@ -173,7 +176,7 @@ fn read_result(
         },
         From::Looked(looked) => ActionResult::Probed(read_probe_result(required(
             looked.found,
-            "the result of a probe",
+            "the result of a probe is missing",
         )?)?),
         From::Gone(proto::Nothing {}) => ActionResult::Gone,
         From::Conflict(proto::Conflict {
@@ -311,7 +314,10 @@ pub fn observed(item: &ObserveItem) -> proto::Observed {
 /// Converts a drift observation from protobuf.
 pub fn read_observed(item: proto::Observed) -> Result<ObserveItem, DecodeError> {
     use observed::Seen as From;
-    let seen = match required(item.seen, "the result of a drift observation")? {
+    let seen = match required(
+        item.seen,
+        "a drift report is missing its result (the `seen` field)",
+    )? {
         From::Same(proto::Nothing {}) => DriftObservation::InSync,
         From::Vanished(proto::Nothing {}) => DriftObservation::Vanished,
         From::Changed(difference) => DriftObservation::Changed {

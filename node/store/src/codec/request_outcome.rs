@@ -45,7 +45,11 @@ pub(super) fn encode_outcome(outcome: &Outcome) -> proto::AnswerRow {
 }
 
 pub(super) fn read_outcome(row: proto::AnswerRow) -> Result<Outcome, DecodeError> {
-    Ok(match required(row.answer, "the outcome of a request")? {
+    let answer = required(
+        row.answer,
+        "the `answer` field of a stored response is missing",
+    )?;
+    Ok(match answer {
         Answer::Taken(proto::Nothing {}) => Outcome::Accepted,
         Answer::Stack(proto::StackAnswer {
             stack,
@@ -64,9 +68,10 @@ pub(super) fn read_outcome(row: proto::AnswerRow) -> Result<Outcome, DecodeError
         Answer::Member(member) => Outcome::Member(member),
         Answer::AdvancedMore(more) => Outcome::Advanced { more },
         Answer::Fired(count) => Outcome::Fired { count },
-        Answer::Rejected(rejection) => {
-            Outcome::Rejected(read_rejection(required(rejection.why, "a rejection")?)?)
-        }
+        Answer::Rejected(rejection) => Outcome::Rejected(read_rejection(required(
+            rejection.why,
+            "the record of a rejected request is missing its reason (the `why` field)",
+        )?)?),
     })
 }
 

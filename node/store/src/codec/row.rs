@@ -322,7 +322,11 @@ fn engine(row: &EngineRow) -> proto::EngineRow {
 
 fn read_engine(row: proto::EngineRow) -> Result<EngineRow, DecodeError> {
     let lease = match parts::read_enum::<proto::LeaseState>(row.lease, "lease state")? {
-        proto::LeaseState::Unspecified => return Err(DecodeError::Missing("a lease state")),
+        proto::LeaseState::Unspecified => {
+            return Err(DecodeError::Missing(
+                "the `lease` field of an engine record is missing",
+            ));
+        }
         proto::LeaseState::Live => LeaseState::Live,
         proto::LeaseState::Draining => LeaseState::Draining,
         proto::LeaseState::Expired => LeaseState::Expired,
@@ -354,7 +358,10 @@ fn read_revision(row: proto::RevisionRow) -> Result<RevisionRow, DecodeError> {
     Ok(RevisionRow {
         head: parts::read_optional_digest(row.head)?,
         parameters: parts::read_optional_digest(row.parameters)?,
-        options: parts::read_options(required(row.options, "the options of a past revision")?)?,
+        options: parts::read_options(required(
+            row.options,
+            "the `options` field of a past revision is missing",
+        )?)?,
         wall_ms: row.wall_ms,
         rollback_to: row.rollback_to.map(Revision),
         author: parts::read_optional_text(row.by),

@@ -33,7 +33,9 @@ fn read_optional_hook(value: i32) -> Result<Option<Hook>, DecodeError> {
 }
 
 pub(super) fn read_hook(value: i32) -> Result<Hook, DecodeError> {
-    read_optional_hook(value)?.ok_or(DecodeError::Missing("a hook"))
+    read_optional_hook(value)?.ok_or(DecodeError::Missing(
+        "a protobuf message is missing its `hook` field",
+    ))
 }
 
 pub(super) fn hooks(hooks: Hooks) -> u32 {

@@ -87,7 +87,10 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
         owns_name: row.named,
         revision: Revision(row.revision),
         settled_revision: Revision(row.settled_revision),
-        options: parts::read_options(required(row.options, "the options of a stack")?)?,
+        options: parts::read_options(required(
+            row.options,
+            "the `options` field of a stack is missing",
+        )?)?,
         head: parts::read_optional_digest(row.head)?,
         parameters: parts::read_optional_digest(row.parameters)?,
         paused: row.paused,
@@ -174,17 +177,22 @@ fn pending(pending: &PendingStep) -> proto::Pending {
 
 fn read_pending(pending: proto::Pending) -> Result<PendingStep, DecodeError> {
     use proto::pending::Step;
-    Ok(match required(pending.step, "the step of a change")? {
-        Step::Switch(switch) => PendingStep::ApplyStage {
-            stage: parts::read_request(&switch.stage)?,
-            revision: Revision(switch.revision),
-            consent: consent::read_scope(switch.consent)?,
+    Ok(
+        match required(
+            pending.step,
+            "the `step` field of a pending stack change is missing",
+        )? {
+            Step::Switch(switch) => PendingStep::ApplyStage {
+                stage: parts::read_request(&switch.stage)?,
+                revision: Revision(switch.revision),
+                consent: consent::read_scope(switch.consent)?,
+            },
+            Step::Clear(clear) => PendingStep::RemoveAll {
+                revision: Revision(clear.revision),
+                after: parts::read_optional_text(clear.after),
+            },
+            Step::Forgive(proto::Nothing {}) => PendingStep::ResetFailures,
+            Step::Import(import) => PendingStep::Import(parts::read_imports(import.items)),
         },
-        Step::Clear(clear) => PendingStep::RemoveAll {
-            revision: Revision(clear.revision),
-            after: parts::read_optional_text(clear.after),
-        },
-        Step::Forgive(proto::Nothing {}) => PendingStep::ResetFailures,
-        Step::Import(import) => PendingStep::Import(parts::read_imports(import.items)),
-    })
+    )
 }

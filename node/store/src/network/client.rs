@@ -318,7 +318,8 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
         let checkpoint = match snapshot.snapshot {
             CheckpointData::Local(checkpoint) => checkpoint,
             CheckpointData::Received(_) => {
-                let reason = "a received checkpoint must be finalized before it can be sent";
+                let reason = "internal error: cannot send a checkpoint that this member has not \
+                     installed yet";
                 return Err(Unreachable::from_string(reason).into());
             }
         };
@@ -335,7 +336,8 @@ impl NetSnapshot<TypeConfig> for PeerConnection {
             }
             reply = client.install_snapshot(request) => {
                 let reply = reply.map_err(|status| unreachable(&status))?.into_inner();
-                let vote = codec::required(reply.vote, "the vote of a snapshot response");
+                let vote = codec::required(reply.vote, "the `vote` field of a Raft snapshot \
+                     response is missing");
                 let vote = vote.map_err(|error| malformed(&error))?;
                 Ok(SnapshotResponse::new(codec::raft::read_vote(vote)))
             }

@@ -89,7 +89,10 @@ fn write(
                 files.write(&data.data)?;
             }
             Some(Part::Head(_)) | None => {
-                return Err(invalid_checkpoint("unexpected part in the stream"));
+                return Err(invalid_checkpoint(
+                    "expected checkpoint file data, but received a second header or an empty \
+                     message",
+                ));
             }
         }
     }
@@ -105,7 +108,7 @@ fn write(
         .inspect(&staging)
         .map_err(|error| invalid_checkpoint(&format!("failed to open the database: {error}")))?;
     if position.last != head.last.map(codec::raft::read_log_id) {
-        return Err(invalid_checkpoint("the contents do not match the header"));
+        return Err(invalid_checkpoint("received files do not match the header"));
     }
     let keys = std::mem::take(&mut head.keys).into_iter();
     let keys: Vec<_> = keys.map(|given| (given.id, given.key.into())).collect();

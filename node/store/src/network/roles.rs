@@ -42,9 +42,9 @@ impl CertificateRoles {
             let role = Role::from_name(role_name).filter(|_| namespace != Some(""));
             let role = role.ok_or_else(|| {
                 format!(
-                    "the certificate of {} contains the invalid role {SCHEME}{claim}: \
-                     expected {SCHEME}viewer, planner, operator or admin, optionally followed by \
-                     /NAMESPACE",
+                    "the certificate of {} contains the invalid role {SCHEME}{claim}: expected \
+                     `{SCHEME}ROLE[/NAMESPACE]`, where ROLE is viewer, planner, operator or \
+                     admin",
                     certificate.name()
                 )
             })?;

@@ -326,7 +326,9 @@ fn describe_error(error: &Error, certificate: &Identity) -> String {
                  (their --tls-ca)"
             ),
             CertificateError::InvalidPurpose | CertificateError::InvalidPurposeContext { .. } => {
-                format!("the certificate of {name} is for servers only")
+                format!(
+                    "the certificate of {name} is for servers only and cannot authenticate a client"
+                )
             }
             other => format!("the certificate of {name} is invalid: {other}"),
         },

@@ -169,7 +169,8 @@ impl Replica {
              directory (anneal serve --data-dir EMPTY --join {join})"
         );
         if let Err(error) = self.inner.shared.format_marker().close(&reason) {
-            anneal_telemetry::warn!(%error, "failed to mark the data directory as closed; restarts will not be blocked");
+            anneal_telemetry::warn!(%error, "failed to mark the data directory as unusable; do not \
+                 restart this member with it");
         }
         self.fail(reason);
     }

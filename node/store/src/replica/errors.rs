@@ -31,12 +31,14 @@ pub enum ProposeError {
     /// The command was proposed, but no quorum responded in time. The command may or may not take
     /// effect.
     #[error(
-        "no quorum has responded since the proposal was submitted; the proposal may still take effect"
+        "a majority of the cluster members did not confirm the change in time; the change may \
+         still take effect"
     )]
     Undecided,
     /// The command exceeds the maximum entry size and was not proposed. Retrying will not help.
     #[error(
-        "a command of {bytes} bytes is too large for the log: the limit is {COMMAND_BYTES} bytes"
+        "the request is too large to replicate ({bytes} bytes): the limit is {COMMAND_BYTES} \
+         bytes"
     )]
     TooLarge {
         /// Encoded size of the command.

@@ -64,7 +64,10 @@ impl fmt::Display for MemberRelease {
             None => write!(f, " is unreachable"),
             Some(release) => {
                 let level = release.newest_level;
-                write!(f, " runs a release that only supports level {level}")
+                write!(
+                    f,
+                    " runs a release that only supports feature level {level}"
+                )
             }
         }
     }
@@ -222,7 +225,7 @@ impl Replica {
         if outcome != Outcome::Accepted {
             anneal_telemetry::warn!(
                 said = ?outcome,
-                "the initial settings were rejected; using the defaults of the first release"
+                "failed to store the new cluster's settings; using the built-in defaults"
             );
         }
         let raised = self.propose_level(NEWEST).await;
@@ -343,7 +346,7 @@ mod tests {
         assert_eq!(
             next_level(&members, 0).unwrap_err().to_string(),
             "the cluster stays at feature level 0: member 2 at host-2:7400 runs a release \
-             that only supports level 0; member 3 at host-3:7400 is unreachable"
+             that only supports feature level 0; member 3 at host-3:7400 is unreachable"
         );
     }
 }

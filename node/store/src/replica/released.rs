@@ -215,8 +215,8 @@ async fn explain(
     let mut order: Vec<usize> = (0..differ.len()).collect();
     order.sort_by_key(|position| last_change[*position]);
     let mut text = format!(
-        "after entry {}, {} rows differ from the rows of the release that wrote this log. \
-         Changes to command behavior or row encoding require a new feature level; see \
+        "after entry {}, {} rows differ between this build and the release that recorded the \
+         log. Changes to command behavior or row encoding require a new feature level; see \
          statemachine/src/level.rs. First differences:",
         expected.index,
         differ.len()

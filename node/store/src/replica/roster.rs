@@ -72,11 +72,11 @@ impl Sighting {
 /// peers.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "the data directory is older than what member {member_id} has acknowledged: member \
+    "the data directory is missing writes that member {member_id} has acknowledged: member \
      {reported_by} recorded entry {} in term {}, but the local log ends at entry {} in term {}. \
-     The directory was restored from a copy, or the disk lost writes. This member cannot \
-     rejoin as is: while the other members are running, remove it with `anneal cluster \
-     remove {member_id}`, then start it with an empty data directory and --join HOST:PORT",
+     The directory was restored from a copy, or the disk lost writes. This member cannot rejoin \
+     as is: while the other members are running, remove it with `anneal cluster remove \
+     {member_id}`, then start it with an empty data directory and --join HOST:PORT",
     .promised.last_log_index, .promised.term, .found.last_log_index, .found.term
 )]
 pub struct RolledBack {

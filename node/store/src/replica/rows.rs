@@ -303,7 +303,8 @@ impl Rows<'_> {
         let Some(bytes) = bytes else { return Ok(0) };
         let index = bytes.try_into().map_err(|_| {
             let reason = format!(
-                "the last stack removal recorded for namespace {namespace} is not a valid log index"
+                "corrupt database: cannot decode the record of the last stack deletion in \
+                 namespace {namespace}"
             );
             io::Error::new(io::ErrorKind::InvalidData, reason)
         })?;

@@ -85,7 +85,8 @@ impl Peer for PeerService {
                     stopped(error)
                 })?;
                 replica.prepare_for_levels(&request.entries).map_err(|error| {
-                    anneal_telemetry::warn!(target: LOG_TARGET, %error, "failed to record a new feature level; rejecting the entries");
+                    anneal_telemetry::warn!(target: LOG_TARGET, %error,
+                        "failed to record a new feature level; rejecting the leader's log entries");
                     stopped(error)
                 })?;
                 Ok(request)
@@ -151,7 +152,10 @@ impl Peer for PeerService {
         let parts = self.validate(request)?;
         let checkpoints = self.replica.checkpoints().clone();
         let received = receive_checkpoint::receive(checkpoints, parts).await?;
-        let vote = codec::required(received.head.vote, "the vote of a checkpoint");
+        let vote = codec::required(
+            received.head.vote,
+            "the `vote` field of a checkpoint header is missing",
+        );
         let vote = codec::raft::read_vote(vote.map_err(malformed)?);
         let snapshot: SnapshotOf<TypeConfig, CheckpointData> = SnapshotOf::<TypeConfig, _> {
             meta: CheckpointMeta {

@@ -272,7 +272,7 @@ impl Replica {
         let members = members::run(replica.clone());
         replica.spawn_until_stopped("the membership maintenance task", members);
         let compare = compare::run(replica.clone());
-        replica.spawn_until_stopped("the state comparison task", compare);
+        replica.spawn_until_stopped("the task that compares the members' states", compare);
         replica.elect_if_only_voter().await?;
         Ok(replica)
     }
@@ -309,7 +309,7 @@ impl Replica {
     /// With `None`, upgrades are left to the operator. Must be called exactly once.
     pub fn raise_level_after(&self, after: Option<Duration>) {
         let task = level::run(self.clone(), after);
-        self.spawn_until_stopped("the feature level upgrade task", task);
+        self.spawn_until_stopped("the task that raises the feature level", task);
     }
 
     /// Bootstraps a new cluster with the given settings and this member as its only voter. No-op if

@@ -210,7 +210,7 @@ impl Checkpoints {
             return Ok(staging);
         }
         if key != 0 && keys.is_empty() {
-            let reason = "the rows are encrypted, but the sender supplied no data keys";
+            let reason = "the leader sent an encrypted checkpoint without the keys to decrypt it";
             return Err(io::Error::new(io::ErrorKind::InvalidData, reason));
         }
         let own = self.stage()?;

@@ -57,7 +57,10 @@ async fn unsupported_changes_to_a_group_are_rejected() {
         (with("flavor", "a ******".into()), "mask"),
         (with("colour", "red".into()), "colour"),
         (json!({ "files": { "unit.yaml": "{}" } }), "unit.yaml"),
-        (json!({ "parameters": { "size": 1 } }), "no parameters"),
+        (
+            json!({ "parameters": { "size": 1 } }),
+            "Cannot set parameters",
+        ),
     ] {
         let (status, body) = call(&heat.world, &format!("PATCH {group}"), body).await;
         assert_eq!(status, 400, "{body}");

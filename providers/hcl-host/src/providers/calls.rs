@@ -111,7 +111,7 @@ impl Call {
                 "The state has schema version {stored}, but the selected provider supports \
                  versions up to {supported}. Select a newer provider version."
             );
-            return Err(reporter.error("state from a newer provider version", detail));
+            return Err(reporter.error("the state was written by a newer provider version", detail));
         }
         let is_current = stored == supported && request.stored.ty().conforms_to(&typed.ty);
         let ty = if is_current {

@@ -50,7 +50,8 @@ impl LockFile {
         {
             match parse_entry(&block, &mut diagnostics) {
                 Ok((address, _)) if entries.contains_key(&address) => {
-                    let detail = format!("The provider {address} has more than one entry.");
+                    let detail =
+                        format!("The provider {address} has more than one entry in the lock file.");
                     diagnostics.push(invalid(detail).at(&block.span));
                 }
                 Ok((address, entry)) => drop(entries.insert(address, entry)),

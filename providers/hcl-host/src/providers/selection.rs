@@ -24,8 +24,8 @@ pub(super) async fn select(
         }
     }
     Err(format!(
-        "cannot install {} for the apply, because another build of the same version is installed \
-         in {}; remove one of the builds",
+        "cannot install the provider {}, because another build of the same version is installed \
+         in {}; delete the build that you do not want to use",
         package.program.display(),
         sources.host.install_dir().display()
     ))

@@ -91,7 +91,10 @@ impl ResourceType for Container {
         let mut refs = declared_refs(properties).into_iter();
         let repeated = refs.find(|(_, url)| !seen.insert(*url));
         let diagnostic = repeated.map(|(name, _)| Diagnostic {
-            message: format!("Duplicate refs are not allowed: `{name}` repeats another secret"),
+            message: format!(
+                "Duplicate refs are not allowed: `{name}` refers to a secret that the container \
+                 already lists"
+            ),
             path: PropertyPath::property(&match self.container_type {
                 "generic" => "secrets".to_owned(),
                 _ => format!("{name}_ref"),

@@ -117,8 +117,9 @@ impl CloudEntry {
         settings.set("auth_url", default.get("auth_url"));
         settings.set("trust_id", Some(trust));
         settings.is_trustee = true;
-        settings.label =
-            Some("the cloud (using the trust of the user who submitted the stack)".to_owned());
+        settings.label = Some(
+            "the cloud (with the Keystone trust of the user who submitted the stack)".to_owned(),
+        );
         Ok(settings)
     }
 }
@@ -212,16 +213,16 @@ fn resolve_delegated(
 ) -> Result<Settings, String> {
     if let Some(name) = template.get("cloud") {
         return Err(format!(
-            "Keystone users cannot use the engine's cloud `{name}`; remove `cloud` from \
-             `providers`, and set `auth` if you need different credentials"
+            "Keystone users cannot use cloud `{name}` from the Anneal server's clouds.yaml; \
+             remove `cloud` from `providers`, and set `auth` if you need different credentials"
         ));
     }
     if given["auth"].is_object() {
         let settings = resolve_inline(given, template)?;
         return match transport::local_file_setting(&settings) {
             Some(key) => Err(format!(
-                "Keystone users cannot use the engine's files; set `{key}` in `providers` to PEM \
-                 data instead of a path"
+                "Keystone users cannot use files on the Anneal server; set `{key}` in `providers` \
+                 to PEM data instead of a path"
             )),
             None => Ok(settings),
         };

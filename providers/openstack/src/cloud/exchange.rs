@@ -210,8 +210,8 @@ impl ServiceResponse {
         };
         if self.is_unproven_absence() {
             message.push_str(
-                " (this does not show that the object is missing: check the endpoint, any proxy \
-                 in front of it, the service's extensions and the user's roles)",
+                " (the object may still exist: a wrong endpoint, a proxy, a disabled API \
+                 extension or a missing role can also cause this response)",
             );
         }
         let over_quota = || {
@@ -351,7 +351,8 @@ impl Cloud {
             }
             if response.is_foreign_page(&request) {
                 let message = format!(
-                    "{}: the response is not the service's JSON; check any proxy in front of it",
+                    "{}: expected a JSON response from the service; check any proxy in front of \
+                     it",
                     response.request_line
                 );
                 return Err(match request.is_read() {

@@ -251,7 +251,7 @@ impl Cloud {
                 }
                 NameLookup::Unresolved(match names.len() {
                     0 => {
-                        format!("{noun} `{reference}` not found, and no alternatives are available")
+                        format!("{noun} `{reference}` not found; check the name or ID")
                     }
                     few if few <= MAX_LISTED_NAMES => {
                         format!(

@@ -221,7 +221,7 @@ impl Cloud {
             let batches = &self.pending_reads;
             let result = batches.join(collection.path, id, self.after_backoff(), send);
             result.await.unwrap_or_else(|| {
-                let message = "the batched read ended without a result";
+                let message = "the OpenStack request to read this object was interrupted";
                 Err(Failure::nothing_done(FailureClass::Transient, message))
             })
         })
@@ -270,7 +270,12 @@ impl Cloud {
             key => body.get_mut(key).map(Value::take),
         };
         let object = object.filter(Value::is_object);
-        let object = object.ok_or_else(|| malformed(collection, "the response has no object"))?;
+        let object = object.ok_or_else(|| {
+            malformed(
+                collection,
+                "the response does not contain the requested object",
+            )
+        })?;
         Ok(Some(match id.split_once(':') {
             Some((parent, _)) if collection.is_nested() => with_parent_id(parent, object),
             _ => with_string_id(object),
@@ -471,7 +476,13 @@ impl Cloud {
                 match marker.filter(|marker| markers.insert(marker.clone())) {
                     Some(marker) => after = format!("&marker={}", url_encode(&marker)),
                     None if page.next.is_none() => break,
-                    None => return Err(malformed(collection, "the next page cannot be fetched")),
+                    None => {
+                        return Err(malformed(
+                            collection,
+                            "cannot fetch the next page of results: the pagination marker is \
+                             missing or was already used",
+                        ));
+                    }
                 }
             }
             filter::retain_matching(collection.service, query, &mut listing.objects);

@@ -61,7 +61,7 @@ impl Rejection {
     pub(crate) fn message(&self) -> String {
         format!(
             "{}. To avoid locking the account, these credentials are not sent again for {}. \
-             Correct them; changed credentials are tried at once",
+             Correct the credentials to retry immediately",
             self.reason.trim_end_matches('.'),
             humantime::format_duration(self.pause)
         )

@@ -69,8 +69,9 @@ impl Flow<'_> {
             [] => Ok(None),
             [only] if is_proven => Ok(Some(only.to_owned())),
             _ => Err(Failure::refused(format!(
-                "cannot tell which object of a lost cluster belongs to this resource: {}. Name it with \
-                 `--import {resource}=ID`, or create a new one with `anneal resource resolve {} {resource} --absent`",
+                "cannot tell which object to adopt from the lost cluster; candidates: {}. Choose \
+                 one with `--import {resource}=ID`, or create a new one with `anneal resource \
+                 resolve {} {resource} --absent`",
                 candidates.join(", "),
                 ctx.stack,
                 resource = ctx.resource,

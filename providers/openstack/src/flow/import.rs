@@ -43,7 +43,7 @@ impl Flow<'_> {
         let object = self.import_target(given, properties).await?;
         let object = object.ok_or_else(|| {
             Failure::refused(format!(
-                "there is no {} {given} in {} that matches the template",
+                "nothing to import: there is no {} {given} in {} that matches the template",
                 self.descriptor().type_name,
                 self.call.cloud.place
             ))
@@ -172,7 +172,8 @@ impl Flow<'_> {
             return Ok(());
         }
         Err(Failure::refused(format!(
-            "its status is {state}. The object was left untouched: repair it or reset its state, then retry"
+            "the object's status is {state}. It was left untouched: repair it or reset its \
+             state, then retry"
         )))
     }
 
@@ -181,13 +182,19 @@ impl Flow<'_> {
             .iter()
             .filter(|(name, _)| !self.is_updatable(name));
         let conflicts: Vec<String> = conflicts
-            .map(|(name, it)| format!("`{name}` is {}, but declared as {}", it.found, it.desired))
+            .map(|(name, it)| {
+                format!(
+                    "`{name}` is {} in the cloud, but {} in the template",
+                    it.found, it.desired
+                )
+            })
             .collect();
         if conflicts.is_empty() {
             return Ok(());
         }
         Err(Failure::refused(format!(
-            "{}. Only a replacement could change this: declare the object as it is",
+            "{}. These properties cannot be updated in place; change the template to match the \
+             existing object",
             conflicts.join("; ")
         )))
     }
@@ -208,7 +215,10 @@ impl Flow<'_> {
             .partition(|name| declared.contains(name) && !self.is_disruptive(name));
         for (names, outcome) in [
             (drift, "treated as drift"),
-            (retained, "left unchanged until the template changes it"),
+            (
+                retained,
+                "the current values are kept until you change these properties in the template",
+            ),
         ] {
             let names: Vec<&str> = names.into_iter().map(String::as_str).collect();
             if !names.is_empty() {

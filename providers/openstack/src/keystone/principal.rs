@@ -68,7 +68,7 @@ impl LinkSet for Memberships {
 
     async fn target(&self, _call: &Call<'_>, _properties: &Values) -> Result<String, Failure> {
         Err(Failure::refused(
-            "group memberships can only be managed through their user",
+            "group memberships must be set in the `groups` property of the user",
         ))
     }
 

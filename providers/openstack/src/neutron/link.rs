@@ -81,8 +81,8 @@ async fn id_of(
 fn require_link_properties(properties: Option<&Values>) -> Result<&Values, Failure> {
     properties.ok_or_else(|| {
         Failure::cannot_tell(
-            "cannot look up the link because its properties are unknown; check whether it \
-             exists, then run `anneal resource resolve`",
+            "cannot look up the Neutron association because its properties are unknown; check \
+             whether it exists, then run `anneal resource resolve`",
         )
     })
 }
@@ -387,8 +387,8 @@ impl ResourceType for FloatingIpAssociation {
         let port = self.port(call, properties).await?;
         if let Some(other) = before["port_id"].as_str().filter(|other| *other != port) {
             return Err(already_linked(format!(
-                "floating IP {address} is already associated with port {other} outside this \
-                 resource"
+                "floating IP {address} is already associated with port {other}, and this \
+                 resource does not manage that association"
             )));
         }
         self.put(call, address, properties).await

@@ -156,8 +156,9 @@ fn refuse_reused_name(
     match gone.iter().find(is_displaced) {
         None => Ok(()),
         Some(interface) => Err(Failure::refused(format!(
-            "a name in `networks` no longer refers to the server's port {} or its network {}. The \
-             interface was left attached. Refer to the network or port that you want by id",
+            "a name in `networks` now resolves to a different network or port. The server's \
+             current interface (port {}, network {}) was left attached. Specify the network or \
+             port by id",
             interface["port_id"], interface["net_id"]
         ))),
     }

@@ -277,7 +277,7 @@ pub(super) async fn abandon(call: &Call<'_>, setup: NetworkSetup) {
     {
         // Only log the error. The ports are not leaked, because the next create attempt or probe
         // finds them by their ownership tag.
-        tracing::warn!(%failure, "failed to delete the implicit ports of a server that was not created");
+        tracing::warn!(%failure, "failed to clean up ports after a failed server create");
     }
 }
 

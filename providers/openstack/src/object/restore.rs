@@ -23,8 +23,9 @@ const MAX_REMEMBERED: usize = 32;
 pub(crate) fn schema(copy: &str) -> PropertySchema {
     let key = |name, text: &str| PropertySchema::new(name, &[Kind::String], text).required();
     let description = format!(
-        "Overwrites the data with the {copy} of a stack snapshot, once for each request. Set by \
-         restoring a snapshot; removing the property has no effect."
+        "The {copy} to restore, which overwrites the resource's current data. Anneal sets this \
+         property when you restore a stack snapshot. Each restore runs only once. Removing the \
+         property has no effect."
     );
     PropertySchema {
         nested: Some(Nested::Keys(vec![

@@ -96,7 +96,8 @@ impl SignalReader {
         let uploads = self.uploads(call).await?;
         let sizes = uploads.iter().filter_map(|it| it["bytes"].as_u64());
         if sizes.sum::<u64>() > SIGNALS_MAX_BYTES {
-            let message = format!("the handle's signals exceed {SIGNALS_MAX_BYTES} bytes");
+            let message =
+                format!("the data sent to the signal handle exceeds {SIGNALS_MAX_BYTES} bytes");
             return Err(Failure::refused(message));
         }
         let mut bodies = Vec::new();

@@ -177,9 +177,11 @@ impl CommandProvider {
             Some(_) => match self.run_read(ctx, spec, Prior::default()).await {
                 Ok(ReadOutcome::Absent) => Ok(false),
                 Ok(ReadOutcome::Exists(_)) if ours => Ok(true),
-                Ok(ReadOutcome::Exists(_)) => {
-                    Err("the object found by `read` may have existed before this create".to_owned())
-                }
+                Ok(ReadOutcome::Exists(_)) => Err(
+                    "cannot tell whether `create` created the object that `read` found, or \
+                     the object already existed"
+                        .to_owned(),
+                ),
                 Ok(ReadOutcome::Inconclusive(reason)) | Err(reason) => Err(format!(
                     "`read` could not determine whether an object was created ({reason})"
                 )),
@@ -286,7 +288,7 @@ impl CommandProvider {
     ) -> Result<Applied, Failure> {
         let Some(spec) = CommandSpec::from_prior_or_host(ctx, prior)? else {
             return Err(Failure::refused(
-                "cannot delete the object: its `delete` command is not known",
+                "cannot delete the object: no `delete` command is stored for this resource",
             ));
         };
         // After a failed create, Anneal's first release claimed any object that it found, even an
@@ -380,13 +382,13 @@ impl CommandProvider {
 fn background_warning(action: &str, ended: &CommandExit) -> Option<String> {
     let describe = |left: &BackgroundProcess| format!("process {} ({})", left.pid, left.name);
     let left: Vec<String> = ended.background.iter().map(describe).collect();
-    let verb = match left.len() {
+    let was_or_were = match left.len() {
         0 => return None,
         1 => "was",
         _ => "were",
     };
     Some(format!(
-        "{} {verb} started in the background by `{action}` and killed when the command \
+        "{} {was_or_were} started in the background by `{action}` and killed when the command \
          exited; use Anneal::Process for long-running processes",
         left.join(", ")
     ))
@@ -444,8 +446,8 @@ fn command_failure(
                 .as_secs_f64();
             let seconds = (time * 10.0).round() / 10.0;
             format!(
-                "`{action}` {} after {seconds} seconds and was killed",
-                crate::TIMED_OUT
+                "`{action}` {timed_out} after {seconds} seconds and was killed",
+                timed_out = crate::TIMED_OUT
             )
         }
     };

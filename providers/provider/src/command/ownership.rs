@@ -121,17 +121,19 @@ pub(super) fn confirm_absence(
     let sandbox = Sandbox::current();
     let errors = ended.error_tail.trim_end();
     if sandbox.has_user() && errors.to_ascii_lowercase().contains("permission denied") {
-        let message = format!("`read` lacks a permission as the namespace's user: {errors}");
+        let message = format!(
+            "the `read` command ran as the namespace's Unix user and was denied access: {errors}"
+        );
         let failure = Failure::nothing_done(FailureClass::Transient, message);
         return Ok(ReadOutcome::Inconclusive(failure));
     }
     let stored = CommandSpec::from_prior_or_host(ctx, prior)?;
     if stored.is_some_and(|stored| stored.has_new_credentials()) {
         return Ok(ReadOutcome::Inconclusive(Failure::cannot_tell(
-            "`read` found no object, but the namespace's Unix user, its environment or a secret \
-             has changed since the object was created. Restore the namespace's access. If the \
-             object is gone, replace it with `anneal resource mark`, and end a failed deletion \
-             with `anneal resource resolve --absent`",
+            "`read` found no object, but may have lost access: the namespace's Unix user, its \
+             environment or a secret has changed since the object was created. If the object \
+             still exists, undo that change. Otherwise, have it recreated with `anneal resource \
+             mark`, or confirm its deletion with `anneal resource resolve --absent`",
         )));
     }
     Ok(ReadOutcome::Absent)

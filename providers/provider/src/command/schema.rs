@@ -13,15 +13,15 @@ const INTERRUPTIBLE: &str = "interruptible";
 pub(super) fn schema() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "Anneal::Command",
-        "Manages an object with `create`, `read`, `update` and `delete` commands. Each \
-         command is a list of arguments, or a string that is run with `sh -c`. If the last \
-         line of output is a JSON object, it becomes the attributes. The physical id is the \
-         `id` attribute, or the idempotency key if there is no `id`. `read` must exit with 0 \
-         if the object exists and 1 if it does not. `read` also runs before `create`, and an \
-         existing object is a conflict. Without `update`, changing `create`, `environment` \
-         or `working_directory` replaces the object. Changing `read`, `delete` or \
-         `timeout_seconds` runs no command. Background processes are killed when the command \
-         exits; use Anneal::Process for long-running processes.",
+        "Manages an object with `create`, `read`, `update` and `delete` commands. Each command is \
+         a list of arguments, or a string that is run with `sh -c`. If the last line of output is \
+         a JSON object, it becomes the attributes. The physical id is the `id` attribute, or the \
+         idempotency key if there is no `id`. `read` must exit with 0 if the object exists and 1 \
+         if it does not. Anneal runs `read` before `create`, and reports a conflict if the object \
+         already exists. Without `update`, changing `create`, `environment` or \
+         `working_directory` replaces the object. Changing `read`, `delete` or `timeout_seconds` \
+         runs no command. Background processes are killed when the command exits; use \
+         Anneal::Process for long-running processes.",
     );
     let command = |name: &str, description: &str| {
         PropertySchema::new(name, &[Kind::String, Kind::List], description)

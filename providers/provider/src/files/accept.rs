@@ -42,7 +42,7 @@ pub(super) fn current_properties(
 }
 
 fn read_content(path: &Path) -> Result<Value, Failure> {
-    let failed = |error| error_before_effect("read", path, &error);
+    let failed = |error| error_before_effect("cannot read", path, &error);
     let mut content = Vec::new();
     let PathEntry::Open(opened) = inspect_path(path).map_err(failed)? else {
         return Err(Failure::refused(format!(
@@ -54,7 +54,8 @@ fn read_content(path: &Path) -> Result<Value, Failure> {
     limited.read_to_end(&mut content).map_err(failed)?;
     if limited.limit() == 0 {
         return Err(Failure::refused(format!(
-            "cannot keep the ignored content of {}: the file is larger than {} MiB",
+            "cannot preserve the current content of {} for `ignore_changes`: the file is larger \
+             than {} MiB",
             path.display(),
             MAX_CONTENT_BYTES >> 20
         )));

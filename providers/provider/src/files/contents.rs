@@ -25,13 +25,13 @@ pub(super) fn check_deletable(ctx: &CallContext, root: &Path) -> Result<(), Fail
     while let Some(dir) = pending.pop() {
         let entries = match PinnedPath::directory(&dir).and_then(fs::read_dir) {
             Err(error) if is_unreachable(&error) => continue,
-            entries => entries.map_err(|error| error_before_effect("list", &dir, &error))?,
+            entries => entries.map_err(|error| error_before_effect("cannot list", &dir, &error))?,
         };
         for entry in entries {
             if !ctx.may_act() {
                 return Err(expired_error());
             }
-            let entry = entry.map_err(|error| error_before_effect("list", &dir, &error))?;
+            let entry = entry.map_err(|error| error_before_effect("cannot list", &dir, &error))?;
             let path = dir.join(entry.file_name());
             if check_entry(ctx, root, &path, &entry)? {
                 pending.push(path);
@@ -50,7 +50,7 @@ fn check_entry(
 ) -> Result<bool, Failure> {
     let kind = match entry.file_type() {
         Err(error) if is_unreachable(&error) => return Ok(false),
-        kind => kind.map_err(|error| error_before_effect("inspect", path, &error))?,
+        kind => kind.map_err(|error| error_before_effect("cannot inspect", path, &error))?,
     };
     if !kind.is_dir() && !kind.is_file() {
         return Ok(false);
@@ -67,7 +67,7 @@ fn check_entry(
         Err(error) if kind.is_file() && error.kind() == io::ErrorKind::PermissionDenied => {
             return Ok(false);
         }
-        Err(error) => return Err(error_before_effect("inspect", path, &error)),
+        Err(error) => return Err(error_before_effect("cannot inspect", path, &error)),
     };
     if kind.is_file() && ctx.is_disposable(&owner) {
         return Ok(false);

@@ -127,18 +127,18 @@ impl FsObject for Directory {
             Ok(()) => Ok(true),
             Err(error) if is_not_found(&error) => Ok(false),
             Err(error) if error.kind() != io::ErrorKind::DirectoryNotEmpty => {
-                Err(error_before_effect("delete", path, &error))
+                Err(error_before_effect("cannot delete", path, &error))
             }
             Err(_) if known.is_some_and(|known| known.force) => {
                 check_deletable(ctx, path)?;
                 let dir = PinnedPath::new(path)
                     .and_then(|path| Ok(openat(CWD, &*path, OPEN_DIR, Mode::empty())?))
-                    .map_err(|error| error_before_effect("open", path, &error))?;
+                    .map_err(|error| error_before_effect("cannot open", path, &error))?;
                 remove_all_in(ctx, &dir, path)?;
                 PinnedPath::new(path)
                     .and_then(fs::remove_dir)
                     .map(|()| true)
-                    .map_err(|error| error_with_unknown_outcome("delete", path, &error))
+                    .map_err(|error| error_with_unknown_outcome("cannot delete", path, &error))
             }
             Err(_) => Err(not_empty_error(path)),
         }
@@ -157,7 +157,7 @@ impl FsObject for Directory {
 /// concurrently.
 fn remove_all_in(ctx: &CallContext, dir: &impl AsFd, path: &Path) -> Result<(), Failure> {
     let failed =
-        |error: Errno| error_with_unknown_outcome("recursively delete", path, &error.into());
+        |error: Errno| error_with_unknown_outcome("cannot recursively delete", path, &error.into());
     for entry in Dir::read_from(dir).map_err(failed)? {
         if !ctx.may_act() {
             let expired = expired_error();

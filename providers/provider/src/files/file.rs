@@ -183,7 +183,7 @@ impl FsObject for File {
         match PinnedPath::new(path).and_then(fs::remove_file) {
             Ok(()) => Ok(true),
             Err(error) if is_not_found(&error) => Ok(false),
-            Err(error) => Err(error_before_effect("delete", path, &error)),
+            Err(error) => Err(error_before_effect("cannot delete", path, &error)),
         }
     }
 

@@ -102,7 +102,7 @@ fn normalize(path: &str, whole: &Path) -> Result<PathBuf, Failure> {
         }
     }
     if plain.file_name().is_none() {
-        return Err(refused(&"does not end in a file name"));
+        return Err(refused(&"the path does not end in a file name"));
     }
     Ok(plain)
 }
@@ -159,7 +159,7 @@ pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
 pub(super) fn expired_error() -> Failure {
     Failure::nothing_done(
         FailureClass::Aborted,
-        "the lease or the call's deadline expired before the operation started",
+        "the file operation was not started because it timed out or the engine's lease expired",
     )
 }
 
@@ -173,18 +173,15 @@ pub(super) fn mount_point_error(path: &Path) -> Failure {
     Failure::nothing_done(FailureClass::Transient, message)
 }
 
-/// Converts an I/O error that occurred before any side effect.
-pub(super) fn error_before_effect(operation: &str, path: &Path, error: &io::Error) -> Failure {
-    Failure::nothing_done(classify(error), error_message(operation, path, error))
+/// Converts an I/O error that occurred before any side effect. `context` precedes the path in the
+/// message, as in "cannot read".
+pub(super) fn error_before_effect(context: &str, path: &Path, error: &io::Error) -> Failure {
+    Failure::nothing_done(classify(error), error_message(context, path, error))
 }
 
 /// Converts an I/O error after which the operation may or may not have taken effect.
-pub(super) fn error_with_unknown_outcome(
-    operation: &str,
-    path: &Path,
-    error: &io::Error,
-) -> Failure {
-    Failure::unknown_outcome(classify(error), error_message(operation, path, error))
+pub(super) fn error_with_unknown_outcome(context: &str, path: &Path, error: &io::Error) -> Failure {
+    Failure::unknown_outcome(classify(error), error_message(context, path, error))
 }
 
 /// Returns `true` if the error means that the path does not exist.
@@ -197,25 +194,29 @@ pub(super) fn is_not_found(error: &io::Error) -> bool {
 
 /// Returns the conflict result for a path that is already in use.
 pub(super) fn conflict(path: &Path, owner: &TagOwner, hint: &str) -> Applied {
-    let ownership = match owner {
-        TagOwner::Other(instance) => format!("belongs to another instance ({instance})"),
-        TagOwner::Ours | TagOwner::Untagged => "does not belong to this resource".to_owned(),
+    let shown = path.display();
+    let message = match owner {
+        TagOwner::Other(instance) => {
+            format!("{shown} already exists and belongs to another instance ({instance}){hint}")
+        }
+        TagOwner::Ours | TagOwner::Untagged => {
+            format!("{shown} already exists and does not belong to this resource{hint}")
+        }
     };
-    let message = format!("{} already exists and {ownership}{hint}", path.display());
     Applied::Conflict {
         physical_id: as_id(path),
         message,
     }
 }
 
-fn error_message(operation: &str, path: &Path, error: &io::Error) -> String {
+fn error_message(context: &str, path: &Path, error: &io::Error) -> String {
     let hint = match error.kind() {
         io::ErrorKind::NotFound if !parent(path).exists() => {
             " (the parent directory does not exist)"
         }
         _ => "",
     };
-    format!("cannot {operation} {}: {error}{hint}", path.display())
+    format!("{context} {}: {error}{hint}", path.display())
 }
 
 fn classify(error: &io::Error) -> FailureClass {

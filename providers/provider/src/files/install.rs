@@ -79,20 +79,21 @@ pub(super) fn install_object<T: FsObject>(
     let staged = staging_path(path, &ctx.instance_id, ctx.fencing_token);
     let staged_identity = stage(ctx, desired, &staged);
     let staged_identity =
-        staged_identity.map_err(|error| error_before_effect("create", path, &error));
+        staged_identity.map_err(|error| error_before_effect("cannot create", path, &error));
     let installed = staged_identity.and_then(|object| {
         if !ctx.may_act() {
             return Err(expired_error());
         }
         let installed = rename(&staged, path, exclusive);
-        let installed = installed.map_err(|error| error_before_effect("install", path, &error))?;
+        let installed =
+            installed.map_err(|error| error_before_effect("cannot install", path, &error))?;
         Ok(installed.then_some(object))
     });
     let Ok(Some(object)) = installed else {
         remove_staged(&staged);
         return installed.map(|_| false);
     };
-    sync_parent(path).map_err(|error| error_with_unknown_outcome("sync", path, &error))?;
+    sync_parent(path).map_err(|error| error_with_unknown_outcome("cannot sync", path, &error))?;
     desired.placement_mut().object = Some(object);
     Ok(true)
 }

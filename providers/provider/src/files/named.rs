@@ -51,8 +51,8 @@ impl<T: FsObject> Default for NamedProvider<T> {
         let path = PropertySchema::new(
             "path",
             &[Kind::String],
-            "The path. A relative path is resolved against the directory in which the engine \
-             was running when it first used a relative path on this host.",
+            "The path on the engine's host. A relative path is resolved against the engine's \
+             original working directory, even if the engine later restarts in another directory.",
         )
         .required()
         .on_change(OnChange::Replace);
@@ -372,7 +372,7 @@ pub(super) fn owner_at(ctx: &CallContext, path: &Path) -> Result<Option<TagOwner
     match OwnershipTags::new(ctx).owner(path, &ctx.instance_id) {
         Ok(owner) => Ok(Some(owner)),
         Err(error) if is_not_found(&error) => Ok(None),
-        Err(error) => Err(error_before_effect("inspect", path, &error)),
+        Err(error) => Err(error_before_effect("cannot inspect", path, &error)),
     }
 }
 
@@ -438,7 +438,11 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
             install_object(ctx, &mut wanted, false)?;
         }
         None => {
-            let message = format!("{} is no longer a {}", path.display(), T::NOUN);
+            let message = format!(
+                "cannot update {}: the path is no longer a {}",
+                path.display(),
+                T::NOUN
+            );
             return Err(Failure::refused(message));
         }
     }
@@ -474,7 +478,7 @@ fn open_if_content_matches<T: FsObject>(
         Err(error) if T::RECREATE_ON_CHANGE && error.kind() == io::ErrorKind::PermissionDenied => {
             return Ok(None);
         }
-        entry => entry.map_err(|error| error_before_effect("read", path, &error))?,
+        entry => entry.map_err(|error| error_before_effect("cannot read", path, &error))?,
     };
     let PathEntry::Open(mut existing) = entry else {
         return Ok(None);
@@ -484,7 +488,7 @@ fn open_if_content_matches<T: FsObject>(
     }
     let differs = wanted
         .diff_content(&mut existing, &mut to_object_state(wanted))
-        .map_err(|error| error_before_effect("read", path, &error))?;
+        .map_err(|error| error_before_effect("cannot read", path, &error))?;
     Ok(differs.is_none().then_some(existing))
 }
 
@@ -511,15 +515,17 @@ fn apply_metadata<T: FsObject>(
     if *owner != TagOwner::Ours {
         OwnershipTags::new(ctx)
             .set(&existing.handle, path, &ctx.instance_id)
-            .map_err(|error| error_before_effect("set the ownership tag on", path, &error))?;
+            .map_err(|error| {
+                error_before_effect("cannot set the ownership tag on", path, &error)
+            })?;
     }
     accounts
         .chown(&existing.handle)
-        .map_err(|error| error_before_effect("change the owner of", path, &error))?;
+        .map_err(|error| error_before_effect("cannot change the owner of", path, &error))?;
     // Set the mode last, because `chown` clears the setuid and setgid bits.
     existing
         .set_mode(*mode)
-        .map_err(|error| error_before_effect("change the mode of", path, &error))
+        .map_err(|error| error_before_effect("cannot change the mode of", path, &error))
 }
 
 fn delete<T: FsObject>(
@@ -541,8 +547,13 @@ fn delete<T: FsObject>(
     let existed = T::remove(ctx, path, known)?;
     OwnershipTags::new(ctx).remove(path);
     clear_record(ctx);
-    sync_parent(path)
-        .map_err(|error| error_with_unknown_outcome("sync the deletion of", path, &error))?;
+    sync_parent(path).map_err(|error| {
+        error_with_unknown_outcome(
+            "cannot fsync the parent directory after deleting",
+            path,
+            &error,
+        )
+    })?;
     Ok(if existed {
         Applied::Deleted
     } else {
@@ -552,7 +563,8 @@ fn delete<T: FsObject>(
 
 fn import<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<ObjectState, Failure> {
     let path = &wanted.placement().path.clone();
-    let entry = inspect_path(path).map_err(|error| error_before_effect("open", path, &error))?;
+    let entry =
+        inspect_path(path).map_err(|error| error_before_effect("cannot open", path, &error))?;
     let mut existing = match entry {
         PathEntry::Open(existing) if T::is_kind(&existing) => existing,
         PathEntry::Open(_) | PathEntry::Other(_) => {
@@ -562,11 +574,11 @@ fn import<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<ObjectState, 
     };
     OwnershipTags::new(ctx)
         .set(&existing.handle, path, &ctx.instance_id)
-        .map_err(|error| error_before_effect("set the ownership tag on", path, &error))?;
+        .map_err(|error| error_before_effect("cannot set the ownership tag on", path, &error))?;
     wanted.placement_mut().object = Some(existing.identity);
     let mut made = to_object_state(&wanted);
     wanted
         .diff_content(&mut existing, &mut made)
-        .map_err(|error| error_before_effect("read", path, &error))?;
+        .map_err(|error| error_before_effect("cannot read", path, &error))?;
     Ok(made)
 }

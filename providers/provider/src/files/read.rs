@@ -26,7 +26,7 @@ pub(super) fn owned<T: FsObject>(
         None => return Ok(Observed::absent()),
         Some(TagOwner::Other(instance)) => {
             return absent_because(format!(
-                "the existing {} belongs to instance {instance}",
+                "the existing {} belongs to another resource (instance {instance})",
                 T::NOUN
             ));
         }
@@ -63,7 +63,7 @@ fn absent_because(reason: String) -> Result<Observed, Failure> {
 fn unreadable(path: &Path, error: &io::Error) -> Failure {
     Failure {
         class: FailureClass::Transient,
-        ..error_before_effect("read", path, error)
+        ..error_before_effect("cannot read", path, error)
     }
 }
 

@@ -111,7 +111,7 @@ pub(crate) async fn run(
         .spawn()
         .map_err(|error| {
             let message = format!(
-                "cannot start the guard {}: {error}",
+                "cannot start the command supervisor {}: {error}",
                 companion.program.display()
             );
             Failure::nothing_done(FailureClass::Transient, message)
@@ -151,7 +151,7 @@ pub(crate) async fn run(
             }
             Err(Failure::unknown_outcome(
                 FailureClass::Transient,
-                "the command's guard was killed",
+                "the process that supervises the command was killed",
             ))
         }
     }

@@ -53,7 +53,7 @@ fn start(arguments: &[OsString]) -> Result<std::convert::Infallible, String> {
     // the kernel will never send the parent-death signal.
     let parent_now = getppid().map(Pid::as_raw_pid);
     if parent_now.map(i64::from) != i64::try_from(parent).ok() {
-        return Err("the guard process has exited".to_owned());
+        return Err("the process that supervises the command has exited".to_owned());
     }
     if (BootTime { boot_ms }).has_passed() {
         return Err(LEASE_EXPIRED.to_owned());

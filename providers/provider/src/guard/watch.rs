@@ -68,8 +68,8 @@ pub(crate) fn guard_main() -> ExitCode {
     };
     let Ok(request) = request else {
         eprintln!(
-            "anneal guard: no valid request on stdin; this subcommand is started by an engine \
-         and cannot be run directly"
+            "`anneal guard` is an internal subcommand and cannot be run directly (no valid \
+             request on stdin)"
         );
         return ExitCode::FAILURE;
     };
@@ -135,7 +135,9 @@ fn run_guarded(
                 message,
             });
         }
-        Some(Err(error)) => return not_started(format!("cannot lock the instance: {error}")),
+        Some(Err(error)) => {
+            return not_started(format!("cannot acquire the resource's lock file: {error}"));
+        }
     };
     if let Err(message) = check_runnable(request) {
         return not_started(message);

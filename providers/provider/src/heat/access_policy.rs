@@ -26,8 +26,8 @@ impl Default for AccessPolicyProvider {
     fn default() -> Self {
         let mut schema = TypeSchema::new(
             "OS::Heat::AccessPolicy",
-            "Lists the resources that a stack's CloudFormation users may read. Grants no access \
-             in Anneal.",
+            "Accepted for compatibility with Heat templates. The policy grants no access in \
+             Anneal.",
         );
         let description = "The names of resources in the same template.";
         schema.properties = vec![

@@ -92,7 +92,8 @@ fn structured() -> TypeSchema {
     properties.extend(variables());
     schema(
         STRUCTURED,
-        "A configuration expressed as a map, for deployments.",
+        "A software configuration written as a map. Apply it to a server with \
+         OS::Heat::StructuredDeployment.",
         properties,
     )
 }
@@ -147,13 +148,14 @@ fn variables() -> [PropertySchema; 3] {
         keys.push(
             PropertySchema::new("replace_on_change", &[Kind::Boolean], description).default(false),
         );
-        let value = "The value, if the config itself provides one.";
+        let value = "The value to pass to the server for this input.";
         keys.push(PropertySchema::new("value", &[Kind::Any], value));
     }
     let error = PropertySchema::new(
         "error_output",
         &[Kind::Boolean],
-        "Whether a value for this output indicates a failure.",
+        "Marks this output as an error indicator: the deployment fails if the server returns a \
+         value for it.",
     );
     [
         PropertySchema::new(
@@ -187,7 +189,7 @@ fn cloud() -> TypeSchema {
 
 fn parts() -> TypeSchema {
     let keys = vec![
-        text("config", "The content of the part.").required(),
+        text("config", "The content of this part of the MIME message.").required(),
         text("filename", "The file name of the part."),
         text(
             "type",

@@ -33,19 +33,20 @@ impl Default for DelayProvider {
         };
         let mut schema = TypeSchema::new(
             "OS::Heat::Delay",
-            "Adds a delay between this resource's dependencies and its dependents. On \
-             deletion, the order is reversed.",
+            "Waits for a given time when it is created or deleted, to add a delay between other \
+             resources.",
         );
         schema.properties = vec![
             seconds("min_wait", "The minimum delay, in seconds.").default(0),
             seconds(
                 "max_jitter",
-                "The maximum random delay added to `min_wait`, in units of `jitter_multiplier`.",
+                "Adds a random delay to `min_wait`, of up to `max_jitter` times \
+                 `jitter_multiplier` seconds.",
             )
             .default(0),
             seconds(
                 "jitter_multiplier",
-                "The number of seconds per unit of `max_jitter`.",
+                "The factor by which the random delay (`max_jitter`) is multiplied.",
             )
             .default(1.0),
             PropertySchema::new(

@@ -40,15 +40,20 @@ impl Default for DeployedServerProvider {
         );
         let text = |name, description| PropertySchema::new(name, &[Kind::String], description);
         let swift = vec![
-            text("container", "The name of the container."),
-            text("object", "The name of the object."),
+            text("container", "The name of the Swift container. Ignored."),
+            text("object", "The name of the Swift object. Ignored."),
         ];
         schema.properties = vec![
             text("name", "The name of the server."),
-            PropertySchema::new("metadata", &[Kind::Map], "Ignored, as in Heat."),
+            PropertySchema::new(
+                "metadata",
+                &[Kind::Map],
+                "The server's metadata. Ignored, as in Heat.",
+            ),
             text(
                 "software_config_transport",
-                "How the agent fetches deployments. With every value, the agent polls the cluster.",
+                "Accepted for compatibility with Heat. The server's agent always polls Anneal \
+                 for deployments.",
             )
             .default(TRANSPORTS[0])
             .words(&TRANSPORTS),

@@ -68,11 +68,12 @@ impl Default for WaitProvider {
             property(
                 "signal",
                 Kind::String,
-                "The name of the signal. Omit the name to sleep.",
+                "The name of the signal to wait for. If omitted, the resource waits only for the \
+                 time set by `seconds` or `until`.",
             ),
             number(
                 "seconds",
-                "The duration of the sleep, or the signal's timeout.",
+                "The number of seconds to wait. If `signal` is set, this is the timeout.",
             ),
             number("until", "The deadline, in seconds since the Unix epoch."),
             property(
@@ -84,28 +85,33 @@ impl Default for WaitProvider {
             property(
                 "default",
                 Kind::Any,
-                "The result if an optional signal times out.",
+                "The value of the `result` attribute if `optional` is true and no signal arrives \
+                 in time.",
             ),
             property(
                 "after",
                 Kind::Any,
-                "A value to wait for first. A change restarts the wait.",
+                "A reference to another resource's attribute. Waiting starts once that attribute \
+                 has a value. Changing the value restarts the wait.",
             ),
             number(
                 "cursor",
-                "The `cursor` of the previous wait for the same signal.",
+                "The `cursor` attribute of an earlier wait resource. Signals that the earlier \
+                 resource consumed are skipped.",
             ),
         ];
         schema.attributes = vec![
             AttributeSchema::new(
                 "result",
                 Kind::Any,
-                "The signal's payload or `default`. For a sleep, `after`.",
+                "The payload of the received signal. After a timeout with `optional` set, this is \
+                 the value of `default`. Without `signal`, this is the value of `after`.",
             ),
             AttributeSchema::new(
                 "cursor",
                 Kind::Integer,
-                "The position of the last consumed signal.",
+                "Identifies the last signal that this resource consumed. Pass it as the `cursor` \
+                 of a later wait resource to receive only newer signals.",
             ),
         ];
         schema.stateful = false;

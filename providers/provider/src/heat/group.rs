@@ -52,8 +52,8 @@ fn refs_map() -> AttributeSchema {
 }
 
 fn per_member_attribute(name: &str) -> AttributeSchema {
-    let description =
-        "An attribute of each member, by member name. Pass the attribute name as the next key.";
+    let description = "The value of one attribute for every group member, keyed by member name. \
+                       Pass the name of that attribute as the third `get_attr` argument.";
     attribute(name, Kind::Map, description)
 }
 
@@ -89,13 +89,13 @@ fn resource_group() -> TypeSchema {
     let removed = PropertySchema::new(
         "resource_list",
         &[Kind::List],
-        "Member names, or references as shown by `refs_map`.",
+        "The members to remove, by name or by the id shown in `refs_map`.",
     );
     let mode = PropertySchema::new(
         "removal_policies_mode",
         &[Kind::String],
-        "Whether to add to the previously removed members (append) or to replace that list \
-         (update).",
+        "How changes to `removal_policies` apply. With `append`, previously removed member names \
+         stay excluded. With `update`, only the names listed now are excluded.",
     );
     schema.properties = vec![
         member("resource_def", type_name),
@@ -106,7 +106,8 @@ fn resource_group() -> TypeSchema {
         PropertySchema::new(
             "index_var",
             &[Kind::String],
-            "A placeholder that is replaced by the member's name in its properties.",
+            "A placeholder to use in the properties of `resource_def`. It expands to each \
+             member's index.",
         )
         .default("%index%")
         .on_change(OnChange::Replace),
@@ -203,11 +204,11 @@ fn scaled_group() -> TypeSchema {
         size("max_size", "The maximum number of members.").required(),
         size(
             "desired_capacity",
-            "The number of members until a scaling policy resizes the group.",
+            "The desired number of members. Scaling policies can resize the group later.",
         ),
         size(
             "cooldown",
-            "Seconds for which signals are ignored after the group is scaled.",
+            "How long to ignore scaling signals after the group is resized, in seconds.",
         ),
         PropertySchema {
             nested: Some(Nested::Keys(batch)),
@@ -225,7 +226,8 @@ fn scaled_group() -> TypeSchema {
         attribute(
             "outputs_list",
             Kind::List,
-            "An attribute of each member, as a list. Pass the attribute name as the next key.",
+            "A list with one attribute's value for each member. Name the attribute in `get_attr`, \
+             as in `[GROUP, outputs_list, ATTRIBUTE]`.",
         ),
         attribute(
             "current_size",
@@ -251,7 +253,8 @@ fn launched_group(name: &str, description: &str, own: Vec<PropertySchema>) -> Ty
         PropertySchema::new(
             "AvailabilityZones",
             &[Kind::List],
-            "Has no effect on placement, but a change replaces the group.",
+            "Accepted for CloudFormation compatibility and not used to place servers. Changing \
+             the list recreates the group.",
         )
         .required()
         .on_change(OnChange::Replace),
@@ -286,7 +289,11 @@ fn aws_scaled_group() -> TypeSchema {
             size("MinSize", "The minimum number of members.").required(),
             size("MaxSize", "The maximum number of members.").required(),
             size("DesiredCapacity", "The initial number of members."),
-            size("Cooldown", "Seconds for which signals are ignored."),
+            size(
+                "Cooldown",
+                "The number of seconds after scaling during which further scaling \
+                              signals are ignored.",
+            ),
             PropertySchema::new("VPCZoneIdentifier", &[Kind::List], "The members' subnet."),
         ],
     )

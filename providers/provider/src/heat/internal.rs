@@ -67,7 +67,7 @@ pub(super) trait InternalProvider: Send + Sync {
                 ..object
             }),
             _ => Err(Failure::refused(
-                "cannot import the resource: its create did not complete immediately",
+                "cannot import a resource that must wait for a signal or a delay",
             )),
         }
     }

@@ -48,17 +48,19 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "known",
                 &[Kind::Any],
-                "The current values that determine how the template or group is expanded.",
+                "The current values of the properties that determine which nested resources \
+                 exist, such as a group's `count`.",
             ),
             PropertySchema::new(
                 "used",
                 &[Kind::Any],
-                "The values that the current expansion was computed from.",
+                "The values that `known` had when Anneal last generated the nested resources.",
             ),
             PropertySchema::new(
                 "refused",
                 &[Kind::String],
-                "The reason why the current values cannot be used.",
+                "The reason why the nested resources cannot be generated from the current input \
+                 values.",
             ),
             PropertySchema::new(
                 "pause",
@@ -68,7 +70,8 @@ impl Default for NestedProvider {
             PropertySchema::new(
                 "round",
                 &[Kind::String],
-                "Identifies a rolling update. The pause occurs once per round.",
+                "Identifies the rolling update, so that the `pause` delay is not repeated within \
+                 the same update.",
             ),
         ];
         schema.any_attribute = true;

@@ -31,7 +31,8 @@ impl Default for NoneProvider {
     fn default() -> Self {
         let none = schema(
             "OS::Heat::None",
-            "A placeholder: accepts any property, has any attribute (null), and does nothing.",
+            "A placeholder that creates nothing. It accepts any property and returns null for \
+             every attribute.",
         );
         let description = "Retired by OpenStack. As in Heat, the type creates no object.";
         let retired = RETIRED_TYPES.map(|name| schema(name, description));

@@ -106,7 +106,7 @@ fn schema() -> TypeSchema {
         PropertySchema::new(
             "sequence",
             &[Kind::String],
-            "The legacy way to select a single character class.",
+            "The set of characters to generate the string from. Prefer `character_classes`.",
         )
         .words(&CLASSES),
         PropertySchema::new(
@@ -167,8 +167,8 @@ impl StringGenerator {
         let min_total: usize = sources.iter().map(|source| source.min).sum();
         if min_total > length {
             return Err(Failure::refused(format!(
-                "`length` ({length}) cannot be smaller than the minimums of the character classes and sequences \
-                 together ({min_total})"
+                "`length` ({length}) cannot be smaller than the sum of the `min` values in \
+                 `character_classes` and `character_sequences` ({min_total})"
             )));
         }
         Ok(Self { length, sources })

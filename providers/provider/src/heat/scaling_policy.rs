@@ -70,15 +70,16 @@ impl Dialect {
             "Resizes an AutoScalingGroup each time the policy is signalled.",
         );
         let of = |name, kind, description: &str| PropertySchema::new(name, &[kind], description);
-        let group = "The group to resize, referenced with `get_resource`.";
+        let group = "The auto scaling group to resize, referenced with `get_resource`.";
         let meaning = format!("How `{}` is interpreted.", self.adjustment);
         let adjustment = format!(
             "The change in size, the exact size or the percentage change, depending on `{}`.",
             self.adjustment_type
         );
-        let cooldown = "Seconds after scaling ends in which signals are ignored. Defaults to the \
-                        group's cooldown.";
-        let min_step = "The minimum number of members to add or remove in a percentage change.";
+        let cooldown = "How long to ignore scaling signals after the group is resized, in \
+                        seconds. Defaults to the group's cooldown.";
+        let min_step = "The minimum number of members to add or remove when the group is resized \
+                        by a percentage.";
         schema.properties = vec![
             of(self.group, Kind::String, group).required(),
             of(self.adjustment_type, Kind::String, &meaning)

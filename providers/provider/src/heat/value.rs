@@ -33,7 +33,7 @@ impl Default for ValueProvider {
     fn default() -> Self {
         let mut schema = TypeSchema::new(
             "OS::Heat::Value",
-            "Names a value by exposing the `value` property as an attribute.",
+            "Stores a value that other resources can read with `get_attr`.",
         );
         schema.properties = vec![
             PropertySchema {

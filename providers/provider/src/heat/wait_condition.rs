@@ -99,7 +99,7 @@ fn schema(names: &FieldNames) -> TypeSchema {
         .default(1)
         .at_least(1.0),
     ];
-    let data = "The data of each signal by signal id, as a JSON string.";
+    let data = "A JSON string that maps the id of each received signal to its data.";
     schema.attributes = vec![AttributeSchema::new(names.data, Kind::String, data)];
     schema.known_elsewhere = true;
     mark_internal(&mut schema);

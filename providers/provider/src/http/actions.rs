@@ -199,7 +199,9 @@ impl HttpProvider {
         prior: Prior<'_>,
     ) -> Result<Applied, Failure> {
         let spec = HttpSpec::from_prior(prior).ok_or_else(|| {
-            Failure::refused("cannot delete the object: its request settings are not known")
+            Failure::refused(
+                "cannot delete the object: no URL or `delete` request is stored for this resource",
+            )
         })?;
         let Some(action) = spec.delete.as_ref().filter(|_| spec.create.is_some()) else {
             return Ok(Applied::Deleted);

@@ -52,21 +52,24 @@ pub(super) fn duplicate_risk(properties: &Values) -> Option<&'static str> {
     let mut properties = properties.clone();
     properties.insert("url".to_owned(), "http://unknown.invalid".into());
     let Ok(spec) = HttpSpec::parse(&properties) else {
-        return Some("its requests depend on values that are not known yet");
+        return Some("the resource's HTTP requests depend on values that are not known yet");
     };
     spec.create.as_ref()?;
     match spec.untagged_finder() {
-        Some(finder) if finder.lists && spec.desired().is_none() => {
-            Some("without a `body`, its object cannot be recognized in the result of `find`")
-        }
+        Some(finder) if finder.lists && spec.desired().is_none() => Some(
+            "the resource has no `body` to compare with the results of `find`, so an \
+                  existing object cannot be recognized",
+        ),
         Some(_) => None,
-        None if spec.finder().is_some() => {
-            Some("`find` filters by {instance} or {key}, which differed in the lost cluster")
-        }
-        None if spec.idempotency_header.is_some() => {
-            Some("it has no `find`, and the lost cluster used another idempotency key")
-        }
-        None => Some("it has no `find`"),
+        None if spec.finder().is_some() => Some(
+            "`find` filters by {instance} or {key}. These values differ between Anneal clusters, \
+             so objects created by the lost cluster cannot be found",
+        ),
+        None if spec.idempotency_header.is_some() => Some(
+            "the resource has no `find` request to detect an existing object, and `create` may \
+             add a duplicate because the lost cluster used a different idempotency key",
+        ),
+        None => Some("the resource has no `find` request to detect an existing object"),
     }
 }
 

@@ -48,11 +48,10 @@ pub(super) fn schema() -> TypeSchema {
     let mut schema = TypeSchema::new(
         "Anneal::Http",
         "An object managed through a REST API. Without `create`, the resource is read-only. \
-         Changing `url` replaces the object, as does changing `body` or `create` when \
-         `update` is not set. If `create` uses PUT, the URL is read first and an existing \
-         object is a conflict. The placeholders {id}, {key} (the idempotency key), \
-         {instance} and {token} can be used in paths and headers, and as an entire string \
-         value in a body.",
+         Changing `url` replaces the object. Without `update`, changing `body` or `create` also \
+         replaces it. Before creating with PUT, Anneal reads the URL and reports a conflict if an \
+         object already exists. The placeholders {id}, {key} (the idempotency key), {instance} \
+         and {token} can be used in paths and headers, and as an entire string value in a body.",
     );
     schema.properties = vec![
         text("url", "The base URL for all request paths.")
@@ -96,11 +95,11 @@ pub(super) fn schema() -> TypeSchema {
         ),
         action(
             "find",
-            "The request that finds the object after an interrupted create, using a tag that \
-             the create sent ({instance} or {key}). The method defaults to GET. An object \
-             found without a tag is accepted only if it did not exist before the create. \
-             Without `find` or `idempotency_header`, an operator must resolve an interrupted \
-             create.",
+            "The request that finds the object after an interrupted create. The method defaults \
+             to GET. To identify the object, include {instance} or {key} in both `create` and \
+             `find`. Without either placeholder, Anneal ignores objects that existed before the \
+             create. Without `find` or `idempotency_header`, an operator must resolve an \
+             interrupted create.",
             Some(items),
         ),
         text("id", "A JSON pointer to the id in the response.").default(DEFAULT_ID),
@@ -117,7 +116,8 @@ pub(super) fn schema() -> TypeSchema {
         ),
         text(
             "fencing_header",
-            "The header in which to send the fencing token, if the server rejects stale tokens.",
+            "The header in which to send the fencing token, an increasing number that lets the \
+             server reject delayed requests from earlier attempts.",
         ),
         PropertySchema::new(
             "timeout_seconds",

@@ -74,9 +74,9 @@ pub(super) fn schema() -> PropertySchema {
     PropertySchema::new(
         "health",
         &[Kind::Map],
-        "The health check: exactly one of tcp, http and command. A successful check only \
-         counts if it can be attributed to this process, which is not the case if another \
-         process holds the port or the check already passed before this process started.",
+        "The health check: exactly one of tcp, http and command. To avoid mistaking another \
+         service for this process, Anneal ignores a successful check if another process holds the \
+         port, or if the check was already passing before this process started.",
     )
     .nested(Nested::Keys(vec![
         PropertySchema::new(

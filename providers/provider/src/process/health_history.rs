@@ -128,7 +128,8 @@ impl HealthHistory {
             }
             PortOwner::OtherInstance(description) => {
                 return Err(format!(
-                    "the health check was answered by another process: {description}"
+                    "the health check was answered by another process, not by this resource's \
+                     process: {description}"
                 ));
             }
             PortOwner::Unmanaged(description) if listened => {

@@ -70,7 +70,7 @@ pub(super) fn find(ctx: &CallContext) -> Result<Option<String>, Failure> {
         };
         let ids: Vec<String> = found.iter().map(describe).collect();
         return Err(Failure::refused(format!(
-            "found several processes from lost clusters: {}. Choose one with --import {}=ID",
+            "found several processes left by lost clusters: {}. Choose one with --import {}=ID",
             ids.join(", "),
             ctx.resource
         )));
@@ -83,7 +83,5 @@ pub(super) fn find(ctx: &CallContext) -> Result<Option<String>, Failure> {
 pub(super) fn find_by_id(ctx: &CallContext, physical_id: &str) -> Result<OrphanProcess, Failure> {
     let mut candidates = find_all(ctx).into_iter();
     let found = candidates.find(|candidates| candidates.physical_id(ctx) == physical_id);
-    found.ok_or_else(|| {
-        Failure::refused("no process with this id from another cluster is running on this host")
-    })
+    found.ok_or_else(|| Failure::refused("no process from a lost cluster has this id on this host"))
 }

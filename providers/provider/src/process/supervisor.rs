@@ -90,7 +90,9 @@ fn launch(arguments: &[OsString]) -> io::Result<()> {
             return if record.state().over {
                 Ok(())
             } else {
-                Err(io::Error::other("the supervisor did not start"))
+                Err(io::Error::other(
+                    "Anneal's process supervisor did not start",
+                ))
             };
         }
         thread::sleep(LAUNCH_POLL_INTERVAL);

@@ -108,7 +108,8 @@ impl UnixUser {
         credentials.install()?;
         if !capabilities(None)?.effective.is_empty() {
             return Err(io::Error::other(
-                "capabilities survive the switch; unset the secure bit `no-setuid-fixup`",
+                "Linux capabilities were not dropped when switching users; start Anneal without \
+                 the secure bit `no-setuid-fixup`",
             ));
         }
         Ok(work())
@@ -184,7 +185,7 @@ impl Drop for Restore {
         {
             // Abort, because this thread would return to its pool and run other work as the wrong
             // user.
-            eprintln!("cannot restore the credentials of a thread: {error}");
+            eprintln!("aborting: cannot switch back to Anneal's own Unix user: {error}");
             std::process::abort();
         }
     }
@@ -226,8 +227,8 @@ fn resolve(given: &str, passwd: &str) -> Result<(u32, u32), String> {
 fn check_unprivileged(user: (u32, u32), member: (u32, u32)) -> Result<(), &'static str> {
     if [0, member.0].contains(&user.0) || [0, member.1].contains(&user.1) {
         return Err(
-            "the user or its group is root's or the member's own, which would isolate nothing; \
-             choose another user with `anneal namespace set --user`",
+            "the namespace's Unix user must not share a UID or GID with root or with the Anneal \
+             process; choose another user with `anneal namespace set --user`",
         );
     }
     match member.0 {
@@ -260,10 +261,10 @@ mod tests {
     fn privileged_users_and_unprivileged_members_are_refused() {
         assert_eq!(check_unprivileged((7, 7), (0, 0)), Ok(()));
         for (user, member, reason) in [
-            ((0, 7), (0, 0), "isolate nothing"),
-            ((7, 0), (0, 0), "isolate nothing"),
-            ((7, 9), (0, 9), "isolate nothing"),
-            ((7, 8), (7, 7), "isolate nothing"),
+            ((0, 7), (0, 0), "must not share a UID or GID"),
+            ((7, 0), (0, 0), "must not share a UID or GID"),
+            ((7, 9), (0, 9), "must not share a UID or GID"),
+            ((7, 8), (7, 7), "must not share a UID or GID"),
             ((8, 8), (7, 7), "cannot switch users"),
         ] {
             let error = check_unprivileged(user, member).unwrap_err();

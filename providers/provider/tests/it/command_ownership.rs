@@ -153,9 +153,7 @@ async fn leftover_is_owned_only_if_read_reported_absent_before() {
         .unwrap_err();
     assert_eq!(failure.verdict, FailureEffect::NothingDone);
     assert!(
-        failure
-            .message
-            .contains("may have existed before this create"),
+        failure.message.contains("or the object already existed"),
         "{failure}"
     );
     assert!(fs::exists(&path).unwrap());

@@ -410,7 +410,10 @@ async fn engine_kills_process_group_when_guard_dies() {
     let (ended, pids) = tokio::join!(create(&provider, &call, COMMAND, &wanted), kill);
     let failure = ended.unwrap_err();
     assert_eq!(failure.verdict, FailureEffect::Unknown);
-    assert_eq!(failure.message, "the command's guard was killed");
+    assert_eq!(
+        failure.message,
+        "the process that supervises the command was killed"
+    );
     assert!(
         !pids.iter().any(|pid| is_running(pid)),
         "both processes should have exited"

@@ -141,7 +141,7 @@ async fn leftover_process_is_restarted_under_new_cluster() {
         refused
             .unwrap_err()
             .message
-            .contains("no process with this id from another cluster is running")
+            .contains("no process from a lost cluster has this id")
     );
     assert!(is_running(&pid(&before)));
     let made = import(&provider, &call, &before.physical_id, &wanted)

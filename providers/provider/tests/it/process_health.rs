@@ -115,7 +115,8 @@ async fn old_process_on_port_does_not_make_new_process_healthy() {
             .await
             .unwrap_err();
         let expected = format!(
-            "not healthy within {seconds} seconds: the health check was answered by another process: process {} (",
+            "not healthy within {seconds} seconds: the health check was answered by another \
+             process, not by this resource's process: process {} (",
             pid(&old_state)
         );
         let owner = "which belongs to resource site in stack web";

@@ -223,7 +223,7 @@ async fn object_that_the_user_cannot_see_is_not_absent() {
     fs::set_permissions(&flag, Permissions::from_mode(0o000)).unwrap();
     assert_fails(
         read_in(&team, &call, COMMAND, &object).await,
-        "lacks a permission",
+        "was denied access",
     );
     fs::remove_file(flag).unwrap();
     assert_eq!(

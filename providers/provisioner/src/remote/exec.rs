@@ -42,7 +42,8 @@ impl RemoteExec {
             // Scripts often contain secrets, so other users must not be able to read the file.
             let upload = format!("umask 077 && cat > {path} && chmod 700 {path}");
             let uploaded = session.pipe(&upload, &script[..], transcript).await;
-            uploaded.map_err(|error| format!("the upload of the script {error}"))?;
+            uploaded
+                .map_err(|error| format!("cannot upload the script: the remote command {error}"))?;
             let result = session.run(&path, transcript).await;
             // The script may have shut the host down, so a failed cleanup is not an error.
             let (remove, mut ignored) = (format!("rm -f {path}"), Transcript::default());

@@ -46,7 +46,7 @@ pub(super) fn check(properties: &Values) -> Result<(), Failure> {
 
 fn message(check: &Value) -> &str {
     let message = check.part("message").as_str();
-    message.unwrap_or("a condition is not satisfied")
+    message.unwrap_or("a precondition, postcondition or validation rule failed")
 }
 
 pub(super) fn object(ctx: &CallContext) -> ObjectState {

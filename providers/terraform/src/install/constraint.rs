@@ -124,7 +124,7 @@ mod tests {
         for (written, part) in [
             ("v1.2", "write 1.2"),
             ("latest", "not a version"),
-            ("1.2.3.4", "more than three"),
+            ("1.2.3.4", "at most three"),
             (">= 1.0,", "not a version"),
             ("~> ", "not a version"),
             ("1.0.0-b_ta", "not a version"),

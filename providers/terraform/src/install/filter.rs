@@ -48,7 +48,11 @@ impl FromStr for Pattern {
         let (host, namespace, kind) = match parts[..] {
             [namespace, kind] => (DEFAULT_HOST, namespace, kind),
             [host, namespace, kind] => (host, namespace, kind),
-            _ => return Err(format!("`{text}` must have two or three parts")),
+            _ => {
+                return Err(format!(
+                    "`{text}` must have the form NAMESPACE/TYPE or HOST/NAMESPACE/TYPE"
+                ));
+            }
         };
         let part = |part: &str, read: fn(&str) -> Result<String, String>| match part {
             "*" => Ok(None),

@@ -109,8 +109,8 @@ impl Search {
                     "the package {} matches none of the hashes in .terraform.lock.hcl",
                     location.display()
                 ),
-                "remove the package if it is damaged; if you trust it, remove the provider's entry \
-                 from the lock file and run `anneal init`",
+                "delete this copy of the provider, which may be damaged. To trust this copy \
+                 instead, remove the provider's entry from the lock file and run `anneal init`",
             )),
             (_, Err(error)) => Err(error),
             (LocalMatch::Verified(package), Ok(())) => Ok(package),

@@ -84,7 +84,8 @@ impl ModuleClient {
         });
         located.unwrap_or_else(|| {
             let message = format!("{} does not point to a module", redacted_url(&url));
-            let advice = "prefix a repository with `git::`, or add `?archive=zip` to an archive";
+            let advice = "prefix the URL with `git::` for a Git repository, or append \
+                          `?archive=zip` for an archive";
             Err(Error::permanent(message, advice))
         })
     }

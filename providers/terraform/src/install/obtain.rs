@@ -311,7 +311,7 @@ pub(super) fn commit_staged(
     let sha256 = staged.sha256.clone();
     if let Some(wanted) = request.sha256.as_ref().filter(|wanted| **wanted != sha256) {
         return Err(digest_mismatch(
-            &format!("the available build of {version}"),
+            &format!("the provider executable for version {version}"),
             &sha256,
             wanted,
         ));
@@ -341,7 +341,10 @@ pub(super) fn commit_staged(
 /// Builds the error for an executable whose digest differs from the selected digest.
 pub(super) fn digest_mismatch(what: &str, sha256: &str, wanted: &str) -> Error {
     Error::permanent(
-        format!("{what} (SHA-256 {sha256}) differs from the selected build ({wanted})"),
+        format!(
+            "{what} (SHA-256 {sha256}) does not match the checksum of the selected provider build \
+             ({wanted})"
+        ),
         "install the selected build with `anneal provider install SOURCE@VERSION --from \
          DIR|URL`, or use another version",
     )

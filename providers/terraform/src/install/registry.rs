@@ -156,7 +156,7 @@ async fn verify_signature(
         return Ok(Some((key, digests.map(str::to_lowercase).collect())));
     }
     let message = format!(
-        "{} does not list {} with the digest {}",
+        "the checksum file {} does not list the package {} with the digest {}",
         redacted_url(&list.url),
         package.filename,
         package.shasum

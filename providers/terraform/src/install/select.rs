@@ -181,7 +181,7 @@ fn selection_for(
     };
     let program = program.ok_or_else(|| {
         Error::transient(
-            "the executable was removed while being selected",
+            "the provider's executable disappeared from its package directory",
             "try again",
         )
     })?;

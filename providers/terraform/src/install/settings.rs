@@ -104,7 +104,8 @@ impl Settings {
             // behaves the same way.
             if matches!(file.try_exists(), Ok(false)) {
                 settings.warning = Some(format!(
-                    "{variable} names {}, which does not exist; using the default provider settings",
+                    "{variable} is set to {}, which does not exist; using the default provider \
+                     installation settings",
                     file.display()
                 ));
             } else {

@@ -181,7 +181,8 @@ impl ProviderSources {
             );
             Error::permanent(
                 message,
-                "build the provider, or remove the entry from Terraform's CLI configuration",
+                "build the provider, or remove its `dev_overrides` entry from Terraform's CLI \
+                 configuration",
             )
         })
     }

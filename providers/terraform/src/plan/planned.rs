@@ -35,11 +35,11 @@ fn check(
         (true, true) => {}
         (true, false) => faults.report(
             &at,
-            "the object was planned, but is not in the configuration",
+            "the provider planned a resource that is not in the configuration",
         ),
         (false, true) => faults.report(
             &at,
-            "the object is in the configuration, but was not planned",
+            "the provider's plan omits a resource that is in the configuration",
         ),
         (false, false) => faults.members(
             &at,
@@ -102,7 +102,11 @@ impl Violations<'_> {
         let left_open = schema.computed && (config.is_null() || schema.is_read_only());
         if schema.write_only {
             if !planned.is_null() {
-                self.report(at, "a value was planned for a write-only attribute");
+                self.report(
+                    at,
+                    "the provider planned a value for a write-only attribute, which must be null \
+                     in a plan",
+                );
             }
             return;
         }
@@ -127,7 +131,7 @@ impl Violations<'_> {
         );
         self.report(
             at,
-            &format!("planned {planned}, but the configuration has {config}"),
+            &format!("the provider planned {planned}, but the configuration has {config}"),
         );
     }
 
@@ -176,7 +180,10 @@ impl Violations<'_> {
             // configured block. Only check that no planned block is unknown.
             Nesting::Set => {
                 if planned.items().iter().any(Value::is_unknown) {
-                    self.report(at, "the plan contains an unknown block");
+                    self.report(
+                        at,
+                        "the provider marked an entire block as unknown until apply",
+                    );
                 }
             }
             Nesting::Single | Nesting::Group => self.members(at, of, step),
@@ -188,7 +195,10 @@ impl Violations<'_> {
         if planned != wanted {
             self.report(
                 at,
-                &format!("planned {planned} element(s), but the configuration has {wanted}"),
+                &format!(
+                    "the provider planned {planned} element(s), but the configuration has \
+                     {wanted}"
+                ),
             );
         }
         planned == wanted
@@ -208,7 +218,7 @@ impl Violations<'_> {
         for name in planned.keys().filter(|name| !wanted.contains_key(*name)) {
             self.report(
                 &at.name(name),
-                "the element was planned, but is not in the configuration",
+                "the provider planned a map key that is not in the configuration",
             );
         }
         for name in wanted.keys() {

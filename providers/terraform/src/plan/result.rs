@@ -12,8 +12,14 @@ pub fn result_faults(block: &Block, planned: &Value, actual: &Value) -> Vec<Stri
     let mut faults = Violations::new(block);
     let at = PropertyPath::default();
     match (planned.is_null(), actual.is_null()) {
-        (true, false) => faults.report(&at, "the object was planned to be absent, but is present"),
-        (false, true) => faults.report(&at, "the object was planned, but is absent"),
+        (true, false) => faults.report(
+            &at,
+            "the provider returned an object that its plan did not include",
+        ),
+        (false, true) => faults.report(
+            &at,
+            "the provider returned null instead of the planned object",
+        ),
         _ => faults.compare(&at, &block.implied_type(), planned, actual),
     }
     faults.found
@@ -64,13 +70,16 @@ impl Violations<'_> {
         for name in actual.keys().filter(|name| !planned.contains_key(*name)) {
             self.report(
                 &at.name(name),
-                "the element was not planned, but is present",
+                "the provider returned a map key that its plan did not include",
             );
         }
         for (name, planned) in planned {
             match actual.get(name) {
                 Some(actual) => self.compare(&at.name(name), of, planned, actual),
-                None => self.report(&at.name(name), "the element was planned, but is absent"),
+                None => self.report(
+                    &at.name(name),
+                    "the provider's result omits a map key that its plan included",
+                ),
             }
         }
     }

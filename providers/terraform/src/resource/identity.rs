@@ -44,9 +44,10 @@ impl Resource<'_> {
         let response = self.session.client.upgrade_identity(&request).await;
         let response = response.map_err(|error| self.call_failure(&error))?;
         match error_summary(&response.diagnostics) {
-            Some(error) => {
-                Err(self.refused(&format!("cannot upgrade the stored identity: {error}")))
-            }
+            Some(error) => Err(self.refused(&format!(
+                "cannot upgrade the resource identity to the provider's current schema: \
+                     {error}"
+            ))),
             None => Ok(response.upgraded_identity),
         }
     }

@@ -235,12 +235,13 @@ impl Resource<'_> {
                 }
                 _ => {
                     return Ok(SearchResult::Inconclusive(format!(
-                        "no object was found by its {key}"
+                        "no object was found with the configured {key}"
                     )));
                 }
             },
             (None, None) => {
-                let reason = "the declared properties contain no name or identity to search by";
+                let reason = "cannot search for an existing object, because the resource's \
+                              properties include no name or identity";
                 return Ok(SearchResult::Inconclusive(reason.to_owned()));
             }
         };
@@ -266,8 +267,8 @@ impl Resource<'_> {
         Ok(match contradiction {
             None => SearchResult::Found(object),
             Some((path, ..)) => SearchResult::Inconclusive(format!(
-                "an object with this name exists but has a different {path}, so it may have \
-                 another owner"
+                "an object with this name exists but its {path} differs from the configuration, \
+                 so it may not belong to this resource"
             )),
         })
     }

@@ -89,7 +89,7 @@ impl Resource<'_> {
         if state.map_err(after_effect)?.is_null() {
             return Ok(());
         }
-        let fault = self.inconsistent("the object still has a state after its deletion");
+        let fault = self.inconsistent("the provider reports that the deleted object still exists");
         let message = format!("{}: {fault}", self.provider());
         Err(Failure::unknown_outcome(FailureClass::Permanent, message))
     }

@@ -121,7 +121,8 @@ fn kind_of_6(attribute: &v6::Attribute) -> Result<AttributeKind, Malformed> {
     let nesting = match nesting(object.nesting)? {
         Nesting::Group => {
             return Err(Malformed::new(
-                "group nesting is not valid for an attribute",
+                "the provider's schema gives an attribute the nesting mode GROUP, which is valid \
+                 only for blocks",
             ));
         }
         nesting => nesting,

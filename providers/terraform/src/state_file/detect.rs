@@ -76,8 +76,9 @@ pub(super) fn check_format(text: &str) -> Option<InvalidStateFile> {
             true => "a plan",
             false => "a state",
         };
-        let message =
-            format!("the file is {what} in the format of `terraform show -json`, not a state file");
+        let message = format!(
+            "the file is the output of `terraform show -json` for {what}, not a state file"
+        );
         return Some(invalid_state(&message, PULL_HINT));
     }
     if has("backend") && !has("resources") {

@@ -74,11 +74,11 @@ fn non_state_input_gets_specific_error() {
         ),
         (
             of(json!({"format_version": "1.0", "values": {}})),
-            "a state in the format of `terraform show -json`",
+            "the output of `terraform show -json` for a state",
         ),
         (
             of(json!({"format_version": "1.2", "planned_values": {}})),
-            "a plan in the format of `terraform show -json`",
+            "the output of `terraform show -json` for a plan",
         ),
         (
             of(json!({"version": 3, "serial": 1, "backend": {"type": "s3"}})),

@@ -53,7 +53,9 @@ fn launch(arguments: &[OsString]) -> io::Result<String> {
     let stdout = supervisor.stdout.take().expect("stdout is piped");
     BufReader::new(stdout).read_line(&mut status_line)?;
     match status_line.trim_end() {
-        "" => Err(io::Error::other("the supervisor exited immediately")),
+        "" => Err(io::Error::other(
+            "the plugin supervisor exited during startup",
+        )),
         status_line => Ok(status_line.to_owned()),
     }
 }
@@ -104,7 +106,7 @@ fn remove_stale_dirs(place: &SupervisorDir) {
 async fn supervise(arguments: &[OsString]) -> io::Result<()> {
     let [dir, spec] = arguments else {
         return Err(io::Error::other(
-            "the supervisor was started without its arguments",
+            "internal error: the plugin supervisor was started without its arguments",
         ));
     };
     let spec: PluginSpec = serde_json::from_slice(spec.as_encoded_bytes())?;
@@ -126,7 +128,8 @@ async fn supervise(arguments: &[OsString]) -> io::Result<()> {
         }
         if Instant::now() >= deadline {
             let message = format!(
-                "another process holds {} but does not accept connections",
+                "cannot reach the plugin supervisor: a process holds its lock file {} but does \
+                 not accept connections",
                 place.lock().display()
             );
             return Err(io::Error::other(message));

@@ -23,7 +23,7 @@ pub(super) const SOCKET_DIR_VARIABLE: &str = "PLUGIN_UNIX_SOCKET_DIR";
 pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> {
     // Replace the parser's error with a fixed message, because the original could quote a secret.
     let sandbox: ProcessSandbox = serde_json::from_reader(io::stdin().lock())
-        .map_err(|_| io::Error::other("the sandbox settings are malformed"))?;
+        .map_err(|_| io::Error::other("internal error: the sandbox settings are malformed"))?;
     sandbox.restrict_children()?;
     let mut command = Command::new(executable);
     if let Some(user) = &sandbox.user {

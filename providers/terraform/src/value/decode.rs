@@ -178,7 +178,7 @@ impl<'a> Reader<'a> {
     fn dynamic(&mut self) -> Result<Value, Malformed> {
         if self.array_length()? != 2 {
             return Err(Malformed::new(
-                "expected a dynamic value encoded as a pair of type and value",
+                "expected a [type, value] pair for a dynamically typed attribute",
             ));
         }
         let of = Type::from_json(self.bytes("a type")?)?;
@@ -251,7 +251,7 @@ fn describe_marker(marker: Marker) -> &'static str {
         Marker::Bin8 | Marker::Bin16 | Marker::Bin32 => "binary data",
         marker if is_text(marker) => "text",
         marker if is_extension(marker) => "an unknown value",
-        Marker::Reserved => "a reserved marker byte",
+        Marker::Reserved => "an invalid MessagePack type byte (0xc1)",
         _ => "an integer",
     }
 }

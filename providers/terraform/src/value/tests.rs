@@ -111,7 +111,10 @@ fn malformed_input_error_includes_path() {
             "a[0]: the value is truncated",
         ),
         (b"\x81\xa1a\x91\xa1\xff", "a[0]: text is not valid UTF-8"),
-        (b"\xc1", "expected a map, found a reserved marker byte"),
+        (
+            b"\xc1",
+            "expected a map, found an invalid MessagePack type byte (0xc1)",
+        ),
     ] {
         let error = read(bytes, &object).expect_err("garbage");
         assert_eq!(error.to_string(), wanted, "{bytes:?}");

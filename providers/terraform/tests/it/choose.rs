@@ -82,7 +82,7 @@ async fn executable_is_located_by_digest() {
         "{message}"
     );
     assert!(
-        message.contains("differs from the selected build"),
+        message.contains("does not match the checksum of the selected provider build"),
         "{message}"
     );
 }
@@ -127,7 +127,7 @@ async fn selecting_packed_provider_unpacks_it() {
     fs::remove_dir_all(places.install_dir()).unwrap();
     let message = executable(&places, &chosen).await.unwrap_err().to_string();
     assert!(
-        message.contains("differs from the selected build"),
+        message.contains("does not match the checksum of the selected provider build"),
         "{message}"
     );
     assert_eq!(host.files_in("host/providers"), [""; 0]);

@@ -139,7 +139,7 @@ async fn incomplete_or_mismatched_download_leaves_no_files() {
     let places = host.places(&[]).with_peers(Some(Arc::new(others)));
     for words in [
         "member 2: the plugin download ended early",
-        "differs from the selected build",
+        "does not match the checksum of the selected provider build",
         "anneal provider install registry.terraform.io/acme/box@1.0.0",
     ] {
         let refused = executable(&places, &chosen).await.unwrap_err().to_string();

@@ -138,7 +138,7 @@ fn invalid_setting_reports_line_number() {
         (
             "provider_installation {\n direct {\n include = [\"x\"]\n}\n}",
             3,
-            "two or three parts",
+            "NAMESPACE/TYPE or HOST/NAMESPACE/TYPE",
         ),
         ("provider_installation = 1", 1, "a block"),
         ("\nprovider_installation {", 2, "missing"),

@@ -264,7 +264,7 @@ fn yes_covers_deferred_creations_but_no_deferred_deletion() {
     project.apply();
     project.assert_no_changes();
     let line = "apply --yes -replace=terraform_data.source";
-    assert_fails(&project, line, "--yes does not cover");
+    assert_fails(&project, line, "--yes does not approve the remaining");
     let actions = project.actions(&[]);
     assert_eq!(actions.len(), 2, "{actions:?}");
     project.apply();
@@ -302,7 +302,7 @@ fn upload_rejects_large_files_and_links_that_leave_the_project() {
     let project = Project::new(MAIN).served();
     project.write("../key", "secret");
     symlink("../key", project.path("link")).unwrap();
-    assert_fails(&project, "plan", "leads out of the configuration");
+    assert_fails(&project, "plan", "which is outside the configuration");
     project.write(".terraformignore", "link");
     let large = File::create(project.path("large")).unwrap();
     large.set_len(1 << 30).unwrap();

@@ -137,7 +137,7 @@ fn secrets_become_references_or_hidden_parameters() {
             "template:get_param:joined_secret",
         ],
     );
-    assert_contains(&notes, &["skipped sensitive outputs"]);
+    assert_contains(&notes, &["sensitive outputs were not imported"]);
 
     let secrets = ["-e", "moved.secrets.yaml", "-p", "db_secret=renewed"];
     project.ok(&[&["up", "moved.yaml"], &secrets[..]].concat());
@@ -167,7 +167,7 @@ fn keys_of_a_sensitive_map_stay_out_of_the_template() {
     assert_contains(&template, &["tags:get_param:user_tags", "depends_on:-db"]);
     assert_contains(
         &notes,
-        &["tags of rehearsal_thing.user keeps its current value"],
+        &["tags of rehearsal_thing.user was imported as a fixed value"],
     );
     assert_contains(&project.read("moved.secrets.yaml"), &["hunter_key"]);
 }
@@ -201,7 +201,7 @@ fn references_in_strings_follow_their_target() {
             "depends_on:-topicproperties:name:TOPIC",
         ],
     );
-    let note = "name of rehearsal_thing.computed keeps its current value";
+    let note = "name of rehearsal_thing.computed was imported as a fixed value";
     assert_contains(&notes, &[note]);
     assert!(!notes.contains("rehearsal_thing.policy"), "{notes}");
 
@@ -308,8 +308,8 @@ fn state_is_used_if_the_configuration_yields_another_value_or_none() {
     assert_contains(
         &notes,
         &[
-            "value of rehearsal_thing.base has the value from the state",
-            "place of rehearsal_thing.base has the value from the state",
+            "value of rehearsal_thing.base differs between the .tf files and the state file",
+            "place of rehearsal_thing.base was copied from the state file",
         ],
     );
 }

@@ -85,7 +85,7 @@ fn address_of(cloud: &Project) -> String {
 fn cluster_and_workload_are_created_in_one_apply_and_deleted_in_reverse() {
     let project = project(CLUSTER);
     let plan = project.ok(&PLAN).out;
-    let note = "the provider configuration is known after apply, because it reads cluster";
+    let note = "the provider configuration is known only after apply, because it reads cluster";
     assert!(plan.contains(note), "{plan}");
     assert_eq!(up(&project), ["create cluster", "create app"]);
     project.ok(&["plan", "app.yaml", "--detailed-exitcode"]);
@@ -345,7 +345,7 @@ fn invalid_references_are_rejected_before_anything_is_created() {
         (
             "get_resource: cluster",
             "get_resource: app",
-            "this resource's provider reads app",
+            "configuration refers back to app",
         ),
         (
             "cluster: { type",

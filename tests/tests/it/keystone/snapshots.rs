@@ -176,7 +176,7 @@ fn snapshot_whose_data_stack_is_lost_cannot_be_restored() {
     assert_eq!(shown["snapshot"]["status"], "FAILED");
     let (status, error) = restore(&user, &snapshot);
     assert_eq!(status, StatusCode::BAD_REQUEST);
-    assert!(error.to_string().contains("no longer exists"), "{error}");
+    assert!(error.to_string().contains("no longer available"), "{error}");
     let deleted = user.call(Method::DELETE, &snapshot, Value::Null);
     assert_eq!(deleted.0, StatusCode::NO_CONTENT);
 }

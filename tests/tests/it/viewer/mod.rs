@@ -137,7 +137,7 @@ resources:
     assert!(!viewer.ok(&events).out.contains("first-secret"));
     let denied = viewer.run(&logs);
     assert!(
-        denied.code != 0 && denied.err.contains("needs the role operator"),
+        denied.code != 0 && denied.err.contains("requires the operator role"),
         "{denied:?}"
     );
 }

@@ -52,13 +52,13 @@ pub(crate) struct Inspect {
 /// Arguments of `anneal cluster restore`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "After restoring, start the member with `anneal serve --data-dir DIR`. The member probes \
-     the actions that were in progress, but does not create, update or delete anything until \
-     you run `anneal cluster resume`, which first lists the pending actions. Add more \
-     members with --join.\n\nA backup does not record which credentials were revoked after \
-     it was written, so a restore revokes every token that you do not keep. Certificates \
-     stay valid, because members need theirs to form the cluster, unless you pass \
-     --revoke-certificates."
+    after_help = "After restoring, start the member with `anneal serve --data-dir DIR`. The \
+        member checks the outcome of the actions that were in progress, but does not create, \
+        update or delete anything until you run `anneal cluster resume`, which first lists the \
+        pending actions. Add more members with --join.\n\nA backup does not record which \
+        credentials were revoked after it was written, so a restore revokes every token by \
+        default. To keep a token, pass --keep-token ID. Certificates stay valid, because members \
+        need them to form the cluster. To revoke them too, pass --revoke-certificates."
 )]
 pub(crate) struct Restore {
     /// Backup file
@@ -356,11 +356,11 @@ fn print_new_cluster(
         return out.finish();
     }
     out.line(&format!(
-        "{}: created a new cluster with {} and {}, as of log entry {}",
+        "{}: created a new cluster with {stacks} and {resources}, as of log entry {index}",
         data_dir.display(),
-        text::pluralize(cluster.stacks, "stack"),
-        text::pluralize(cluster.resources, "resource"),
-        cluster.index,
+        stacks = text::pluralize(cluster.stacks, "stack"),
+        resources = text::pluralize(cluster.resources, "resource"),
+        index = cluster.index,
     ))?;
     if cluster.uncommitted > 0 {
         out.line(&match cluster.uncommitted {
@@ -375,8 +375,8 @@ fn print_new_cluster(
     }
     if cluster.missing > 0 {
         out.line(&format!(
-            "missing at least {} that other members had. If one of those members is still \
-             available, recover from its data directory instead",
+            "other members had newer data: the recovered cluster is missing at least {}. If one \
+             of those members is still available, recover from its data directory instead",
             match cluster.missing {
                 1 => "1 log entry".to_owned(),
                 more => format!("{more} log entries"),
@@ -408,36 +408,43 @@ fn credential_lines(
     certificates_revoked: bool,
 ) -> Vec<String> {
     let mut lines = Vec::new();
+    let count = |tokens: &[TokenName]| text::pluralize(tokens.len() as u64, "token");
     let groups = [
         (
             revoked,
-            "revoked, because a backup does not record later revocations. Create new tokens, or \
-             restore again with --keep-token ID",
+            format!(
+                "{} revoked, because a backup cannot show which tokens are still trusted. Create \
+                 new tokens, or restore again with --keep-token ID",
+                count(revoked)
+            ),
         ),
         (
             kept,
-            "kept. Revoke again any that the lost cluster revoked later: anneal token revoke ID",
+            format!(
+                "{} kept. Tokens that you revoked after the restored state was saved are valid \
+                 again. To revoke one, run: anneal token revoke ID",
+                count(kept)
+            ),
         ),
     ];
-    for (tokens, fate) in groups.into_iter().filter(|(tokens, _)| !tokens.is_empty()) {
-        let count = text::pluralize(tokens.len() as u64, "token");
-        lines.push(format!("{count} {fate}"));
+    for (tokens, heading) in groups.into_iter().filter(|(tokens, _)| !tokens.is_empty()) {
+        lines.push(heading);
         let line = |token: &TokenName| format!("  {}  {}", token.id, text::printable(&token.name));
         lines.extend(tokens.iter().map(line));
     }
     let certificates = match certificates_revoked {
         true => {
-            "TLS certificates issued until now are revoked. Renew those of all members and \
-             clients: anneal tls member|client --renew"
+            "all existing TLS certificates are revoked. Renew every member and client \
+            certificate: anneal tls member|client --renew"
         }
         false => {
-            "TLS certificates are kept, even those that the lost cluster revoked later. Revoke \
-             these again: anneal cluster revoke FILE"
+            "TLS certificates are kept. If you revoked a certificate after the restored state \
+             was saved, revoke it again: anneal cluster revoke FILE"
         }
     };
     lines.push(certificates.to_owned());
-    let records =
-        "reviews are discarded. Repeat any later changes to policies, secrets and webhooks";
+    let records = "plan reviews are discarded. If you changed policies, secrets or webhooks \
+        after the restored state was saved, make those changes again";
     lines.push(records.to_owned());
     lines
 }

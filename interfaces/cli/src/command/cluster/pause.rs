@@ -22,9 +22,9 @@ const CONCURRENT_REFRESHES: usize = 8;
 /// Arguments of `anneal cluster pause`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Running actions finish, and resources in an unknown state are still probed. New changes \
-     are accepted, but wait until the cluster is resumed. To pause a single stack, use \
-     `anneal stack pause`."
+    after_help = "Running actions finish, and Anneal still reads resources whose state is \
+    unknown. New changes are accepted, but wait until the cluster is resumed. To pause a single \
+    stack, use `anneal stack pause`."
 )]
 pub(crate) struct Pause {
     #[command(flatten)]
@@ -153,19 +153,24 @@ fn warnings(due: &[PendingAction], restored: bool) -> Vec<String> {
     let at_risk = due.iter().filter(|due| due.may_duplicate).count() as u64;
     if at_risk > 0 {
         warnings.push(format!(
-            "warning: {} may be created a second time, because objects that the lost cluster \
-             created later cannot be found. Check for these objects before you resume, and \
-             import each with `anneal stack import STACK RESOURCE ID`",
+            "warning: {} may be created a second time, because Anneal cannot find objects created \
+             since the recovery point. Check for such objects before you resume, and import each \
+             with `anneal stack import STACK RESOURCE ID`",
             text::pluralize(at_risk, "resource")
         ));
     }
     if restored {
-        warnings.extend([
-            "warning: stacks and resources that were added after the restored state are not listed. \
-             Submit their templates with --adopt and preview again, or their objects stay unmanaged",
-            "warning: revocations after the restored state are lost. If tokens or certificates were \
-             kept, check `anneal token list` and `anneal cluster revoked`, and revoke them again",
-        ].map(str::to_owned));
+        warnings.extend(
+            [
+                "warning: stacks and resources added after the restored state was saved are not \
+                 listed. To manage their existing objects, submit their templates with --adopt, \
+                 then preview again",
+                "warning: tokens and certificates revoked after the restored state was saved may \
+                 be valid again. Check `anneal token list` and `anneal cluster revoked`, and \
+                 repeat any missing revocation",
+            ]
+            .map(str::to_owned),
+        );
     }
     warnings
 }
@@ -193,8 +198,7 @@ async fn pending_actions_in_stack(
     let risks = checked.may_duplicate.into_iter();
     let mut risks: BTreeMap<String, String> = risks.map(|it| (it.resource, it.message)).collect();
     if restored {
-        let reason =
-            "existing objects are searched for only if the template is resubmitted with --adopt";
+        let reason = "to search for an existing object, resubmit the template with --adopt";
         let unsearched = checked.unsearched.into_iter();
         risks.extend(unsearched.map(|resource| (resource, reason.to_owned())));
     }
@@ -273,7 +277,7 @@ fn next_action(resource: &v1::Resource, found: Option<&String>) -> (&'static str
         "failed" if resource.observed == "absent" => ("create", resource.reason.clone()),
         "failed" => ("update", resource.reason.clone()),
         _ if resource.observed == "absent" || resource.physical_id.is_empty() => {
-            ("create", found("no object is known to exist"))
+            ("create", found("the object is missing or not created yet"))
         }
         "waiting" => ("none", resource.reason.clone()),
         _ => ("update", found("differs from the template")),

@@ -20,10 +20,11 @@ const DEFAULT_DRAIN_TIMEOUT: Duration = Duration::from_secs(60);
 /// Arguments of `anneal cluster remove`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "The member is drained first and removed once its running actions have finished. The \
-     command waits up to one minute for them, or as long as --wait specifies. If the member \
-     is unreachable or removed with --now, its unfinished actions must be probed, and a \
-     command resource without `read` is put on hold until an operator resolves it."
+    after_help = "The member is drained first and removed once its running actions have \
+        finished. The command waits up to one minute for them, or as long as --wait specifies. \
+        If the member is unreachable or removed with --now, Anneal reads the affected resources \
+        to find the outcome of the interrupted actions. An interrupted Anneal::Command resource \
+        without a `read` property stays on hold until you run `anneal resource resolve`."
 )]
 pub(crate) struct Remove {
     /// ID or HOST:PORT of the member

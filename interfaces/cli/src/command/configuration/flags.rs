@@ -114,7 +114,8 @@ pub(crate) struct StateFlags {
     #[arg(long, requires = "import_state", help_heading = HEADING)]
     pub(crate) accept_changes: bool,
 
-    /// Create a new stack although the directory has a Terraform state, a backend or local state
+    /// Create a new, empty stack even if the directory has a Terraform state, a backend or local
+    /// state
     #[arg(long, conflicts_with = "import_state", help_heading = HEADING)]
     pub(crate) start_empty: bool,
 }

@@ -19,8 +19,8 @@ use crate::output::{self, Out};
 /// Arguments of `anneal output`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "As in Terraform, the list masks sensitive values, but NAME, --json and --raw print \
-     them in clear text."
+    after_help = "As in Terraform, sensitive values are masked when all outputs are listed. They \
+        are printed in clear text if you pass an output name, --json or --raw."
 )]
 pub(crate) struct Output {
     /// Print only the value of this output

@@ -60,13 +60,15 @@ pub(crate) async fn stack_of_directory(
         None => Ok(Some(stack)),
         Some(source) => Err(Failure::with_hint(
             format!(
-                "stack {name} was created from {}, but this configuration is {}; nothing was changed",
+                "stack {name} was created from {}, but the current configuration is at {}; \
+                 nothing was changed",
                 &source[SOURCE_TAG.len()..],
                 &tag[SOURCE_TAG.len()..]
             ),
             format!(
-                "to use a separate stack, pass --stack with another name; if this is the same \
-                 configuration, pass --stack {}, and apply with --tag '' to record the new origin",
+                "to use a separate stack, pass --stack with another name. If you moved the \
+                 configuration, apply with --stack {} --tag '' to clear the recorded location \
+                 and the stack's other tags",
                 name.name
             ),
         )),

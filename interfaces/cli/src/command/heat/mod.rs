@@ -230,7 +230,8 @@ impl Project {
     /// Returns the project's id in a form that is safe as a file name.
     fn id(&self) -> Outcome<String> {
         let id = self.0.project_id();
-        let id = id.ok_or_else(|| Failure::new("the OpenStack credentials select no project"))?;
+        let id = id
+            .ok_or_else(|| Failure::new("the OpenStack credentials are not scoped to a project"))?;
         Ok(id.replace(|c: char| !c.is_ascii_alphanumeric(), "_"))
     }
 }

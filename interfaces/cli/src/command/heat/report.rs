@@ -84,7 +84,8 @@ impl Report {
         output::note(&format!("error: {error}"));
         if let Some(file) = &self.backup_file {
             output::note(&format!(
-                "  the export is saved in {file}; to finish the move, run the command again"
+                "  the stack's export is saved in {file}; to finish moving the stack, run the \
+                 command again"
             ));
         }
     }
@@ -103,9 +104,15 @@ pub(super) fn describe(plans: &[Plan], target: &str) -> String {
         let summary = match (plan.progress, updated.count()) {
             _ if !plan.blockers.is_empty() => "cannot be moved".to_owned(),
             (Progress::Finished, _) => format!("already in {target}"),
-            (Progress::Interrupted, _) => "an interrupted move can be finished".to_owned(),
-            (Progress::NotStarted, 0) => format!("{target} can adopt {resources} without changes"),
-            (_, count) => format!("{target} can adopt {resources}, and will update {count}"),
+            (Progress::Interrupted, _) => "an earlier move of this stack was interrupted and can \
+                be resumed"
+                .to_owned(),
+            (Progress::NotStarted, 0) => {
+                format!("{target} can adopt {resources} without changing any")
+            }
+            (_, count) => {
+                format!("{target} can adopt {resources}, and will update {count} of them")
+            }
         };
         lines += &format!("{}: {summary}\n", text::one_line(&plan.name));
         for resource in &plan.resources {

@@ -170,7 +170,8 @@ pub(super) async fn check_cluster(session: &Session, expected_id: &str, path: &P
     }
     Err(Failure::with_hint(
         format!("{} is a plan for another cluster", path.display()),
-        "nothing was changed; use the --endpoints or directory of `anneal plan`",
+        "nothing was changed; pass the same --endpoints as for `anneal plan`, or, with local \
+         state, run this command in the directory where you created the plan",
     ))
 }
 
@@ -188,10 +189,11 @@ async fn recompute(session: &Session, request: &PlanRequest, id: &str) -> Outcom
 /// Arguments of `anneal destroy`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Shows the plan and asks for confirmation. Without a terminal and without --yes, the \
-     command changes nothing. The template selects the stack, and the command fails if the template \
-     protects an existing resource. Environments and parameters have no effect. A directory \
-     of .tf files needs the same variables as for `anneal apply`. Invalid arguments exit with code 1."
+    after_help = "Shows the plan and asks for confirmation. Without a terminal and without \
+    --yes, the command changes nothing. A template is used only to determine the stack name and \
+    to check for protection: the command fails if an existing resource has `protect: true`. \
+    Environment files and parameters are ignored. A directory of .tf files needs the same \
+    variables as for `anneal apply`. Invalid arguments exit with code 1."
 )]
 pub(crate) struct Destroy {
     /// Template file, name of the stack, or directory of .tf files [default: anneal.yaml, the .tf

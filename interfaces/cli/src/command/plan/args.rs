@@ -122,8 +122,8 @@ impl Selection {
                 Ok(Some(stack.clone()))
             }
             (Some(argument), Some(_)) => Err(Failure::Usage(format!(
-                "unexpected argument {argument}: with --stack, the only argument is an existing \
-                 template file"
+                "unexpected argument {argument}: --stack already names the stack, so pass only \
+                 the path of one existing template file"
             ))),
         }
     }

@@ -126,23 +126,27 @@ pub(super) fn write(path: &Path, plan: &SavedPlan) -> Outcome {
 pub(super) fn read(path: &Path) -> Outcome<SavedPlan> {
     let name = path.display();
     let cannot_read = |error| Failure::new(format!("cannot read {name}: {error}"));
-    let invalid = |problem: &str| {
+    let invalid = |message: String| {
         let hint = "nothing was changed; create a new plan with `anneal plan --out FILE`";
-        Failure::with_hint(format!("{name} {problem}"), hint)
+        Failure::with_hint(message, hint)
     };
     File::open(path).map_err(cannot_read)?;
     if !is_plan_file(path) {
-        return Err(invalid("is not a plan file, or is truncated"));
+        return Err(invalid(format!(
+            "{name} is not a plan file, or is truncated"
+        )));
     }
     let data = Bytes::from(fs::read(path).map_err(cannot_read)?);
-    let damaged = || invalid("is truncated or damaged");
+    let damaged = || invalid(format!("{name} is truncated or damaged"));
     let rest = data.get(MAGIC.len()..).unwrap_or_default();
     let mut parts = rest.splitn(3, |byte| *byte == b'\n');
     let (Some(format), Some(hash), Some(body)) = (parts.next(), parts.next(), parts.next()) else {
         return Err(damaged());
     };
     if format != FORMAT.as_bytes() {
-        return Err(invalid("has a format that this release does not support"));
+        return Err(invalid(format!(
+            "{name} has a format that this release does not support"
+        )));
     }
     if hash != blake3::hash(body).to_hex().as_bytes() {
         return Err(damaged());

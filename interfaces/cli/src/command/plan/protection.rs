@@ -33,7 +33,8 @@ impl ProtectedResources {
             .map_err(|reason| {
                 Failure::with_hint(
                     format!("cannot check {file} for protected resources: {reason}"),
-                    "fix the template, or select the stack with only --stack NAME",
+                    "fix the template, or omit the template and select the stack with --stack \
+                     NAME",
                 )
             })?;
         let resources = template["resources"].as_object().into_iter().flatten();

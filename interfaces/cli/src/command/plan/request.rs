@@ -186,7 +186,10 @@ impl ComputedPlan {
 /// computed.
 pub(super) fn stale_plan(stack: &StackName) -> Failure {
     Failure::with_hint(
-        format!("the plan is stale: stack {stack} or its objects have changed since"),
+        format!(
+            "the plan is stale: stack {stack} or its objects have changed since the plan was \
+                 created"
+        ),
         "nothing was changed; create and review a new plan",
     )
 }

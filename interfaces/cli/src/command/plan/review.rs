@@ -63,7 +63,7 @@ pub(crate) enum Review {
         #[arg(long)]
         sources: bool,
     },
-    /// Show the plan of another identity, ask for confirmation, and approve the plan
+    /// Show another user's plan, ask for confirmation, and approve the plan
     Approve {
         #[command(flatten)]
         decision: Decision,
@@ -74,7 +74,8 @@ pub(crate) enum Review {
     Reject(Decision),
     /// Apply an approved plan and wait for the result
     #[command(
-        after_help = "--var and --var-file set only ephemeral variables, which are not stored."
+        after_help = "--var and --var-file can set only ephemeral variables, which are not saved \
+                      with the plan."
     )]
     Apply {
         #[command(flatten)]
@@ -98,7 +99,7 @@ pub(crate) struct Target {
 pub(crate) struct Decision {
     #[command(flatten)]
     target: Target,
-    /// Explain the decision to the planner
+    /// Explain the decision to the plan's author
     #[arg(long, value_name = "TEXT")]
     comment: Option<String>,
 }
@@ -307,7 +308,8 @@ async fn apply(
     let summary = details.plan.and_then(|it| it.summary);
     if summary.is_some_and(|it| !it.deferred.is_empty()) {
         output::note(
-            "note: to apply the deferred blocks, run `anneal plan --request-review` again",
+            "note: the applied plan did not include the deferred blocks; to request a \
+            review of their changes, run `anneal plan --request-review` again",
         );
     }
     Ok(())

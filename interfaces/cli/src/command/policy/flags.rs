@@ -58,7 +58,7 @@ pub(super) struct PolicyFlags {
     #[arg(long, value_name = "USER")]
     user: Option<String>,
 
-    /// The plans that a second identity must approve
+    /// Which plans need approval from someone other than their author
     #[arg(long, value_name = "PLANS")]
     require_approval: Option<ReviewedPlans>,
 

@@ -21,10 +21,12 @@ use crate::exit::Outcome;
 pub(crate) enum Namespace {
     /// Create or change the policy of a namespace
     #[command(
-        after_help = "Rules that no option names keep their values. Once a rule has an allow-list, \
-        unlisted names are forbidden. In a pattern, * matches any text. Options that take a pattern \
-        may be repeated.\n\nExample:\n  anneal namespace set web --preset restricted --user \
-        anneal-web --allow-provider hashicorp/aws"
+        after_help = "Only the rules that you specify are changed. Once a rule has an allow-list, \
+            unlisted names are forbidden. In a pattern, * matches any text. Options that take a \
+            pattern may be repeated.\n\n\
+            Example:\n  \
+            anneal namespace set web --preset restricted --user anneal-web --allow-provider \
+            hashicorp/aws"
     )]
     Set(Box<SetArgs>),
     /// Show the policy and the usage of a namespace

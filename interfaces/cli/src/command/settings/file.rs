@@ -95,12 +95,12 @@ fn unknown_key_message(keys: &ConfigKeys, name: &str) -> String {
 /// Converts a TOML item into validated flag values.
 fn values(key: &ConfigKey<'_>, item: &Item) -> Result<Vec<String>, String> {
     let name = key.name;
-    let expected = |message: &str| format!("{name}: expected {message}");
+    let invalid = |message: &str| format!("{name}: {message}");
     let values = match (key.kind(), item) {
         (ValueKind::Switch, Item::Value(Value::Boolean(on))) => {
             return Ok(vec![on.value().to_string()]);
         }
-        (ValueKind::Switch, _) => return Err(expected("true or false")),
+        (ValueKind::Switch, _) => return Err(invalid("expected true or false")),
         (ValueKind::List, Item::Value(Value::Array(list))) => {
             list.iter().map(scalar_to_string).collect()
         }
@@ -117,11 +117,11 @@ fn values(key: &ConfigKey<'_>, item: &Item) -> Result<Vec<String>, String> {
         (_, Item::Value(value)) => scalar_to_string(value).map(|value| vec![value]),
         _ => None,
     };
-    let kind = match key.kind() {
-        ValueKind::List => "a string or a list of strings",
-        _ => "a quoted string or a number",
+    let message = match key.kind() {
+        ValueKind::List => "expected a string or a list of strings",
+        _ => "expected a quoted string or a number",
     };
-    let values: Vec<String> = values.ok_or_else(|| expected(kind))?;
+    let values: Vec<String> = values.ok_or_else(|| invalid(message))?;
     match values
         .iter()
         .find_map(|value| Some((value, key.validation_error(value)?)))

@@ -22,11 +22,12 @@ const MAX_ACTIONS_PER_REQUEST: usize = 1000;
 /// Arguments of `anneal stack approve`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Anneal holds the deletion or replacement of a stateful object if no plan or submitted \
-     change asked for it, and holds repairs that look wrong. The command shows these actions, \
-     asks for confirmation, and approves only the actions that it showed. Without a terminal and \
-     without --yes, the command changes nothing. With local state, the command always waits for \
-     the approved actions."
+    after_help = "Anneal waits for approval before it deletes or replaces a stateful object, \
+        unless a plan or submitted change requested that action. Risky drift repairs also need \
+        approval, for example when many objects seem to be missing at once.\n\nThis command \
+        shows these actions, asks for confirmation, and approves only the actions that it \
+        showed. Without a terminal and without --yes, the command changes nothing. With local \
+        state, the command runs the approved actions before it exits."
 )]
 pub(crate) struct Approve {
     #[command(flatten)]
@@ -84,7 +85,10 @@ impl Approve {
         let deletion = deletion_state(client, &stack, wait_mode).await?;
         let reply = approve_all(client, &stack, &actions).await?;
         if !reply.changed {
-            output::note("note: the actions are no longer held, so nothing was approved");
+            output::note(
+                "note: the actions are no longer waiting for approval, so nothing was \
+                          approved",
+            );
         }
         let mut change = CommittedChange::from_reply(&stack, reply, "approved");
         // After waiting for a change, the CLI normally re-reads the stack's external objects, which
@@ -109,7 +113,7 @@ impl Approve {
         let names = || self.resource.iter();
         if let Some(name) = names().find(|name| !actions.iter().any(|it| selects(name, it))) {
             return Err(Failure::with_hint(
-                format!("no action is held for resource {name}; nothing was approved"),
+                format!("resource {name} has no action that needs approval; nothing was approved"),
                 format!(
                     "to list the held actions, run `anneal stack approve {} --preview`",
                     stack.name

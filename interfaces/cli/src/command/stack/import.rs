@@ -19,15 +19,16 @@ use crate::output::{Out, json, table};
 /// Arguments of `anneal stack import`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "With --tfstate, all objects in a Terraform or OpenTofu state file are imported into a \
-     new stack. An equivalent template is written to STACK.yaml, and its secrets to \
-     STACK.secrets.yaml. If the import would create, update or delete any object, nothing is \
-     imported. To import a remote state, use a pipe: `terraform state pull | anneal stack \
-     import shop --tfstate -`.\n\nTo import a single object, the resource must be declared \
-     in the template and must not have an object yet. The object is then updated to match \
-     the template, and deleting the resource deletes the object. An object that would have \
-     to be replaced is not imported. To import before Anneal creates an object itself, pass \
-     `--import RESOURCE=ID` when you create or update the stack."
+    after_help = "Importing a state file: with --tfstate, all objects in a Terraform or \
+    OpenTofu state file are imported into a new stack. An equivalent template is written to \
+    STACK.yaml, and its secrets to STACK.secrets.yaml. If the import would create, update or \
+    delete any object, nothing is imported. To import a remote state, use a pipe: `terraform \
+    state pull | anneal stack import shop --tfstate -`.\n\n\
+    Importing a single object: the resource must be declared in the template and must not have an \
+    object yet. The object is then updated to match the template, and deleting the resource \
+    deletes the object. An object that would have to be replaced is not imported. To import \
+    before Anneal creates an object itself, pass `--import RESOURCE=ID` when you create or update \
+    the stack."
 )]
 pub(crate) struct Import {
     /// Name of the stack

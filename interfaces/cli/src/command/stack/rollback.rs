@@ -108,7 +108,7 @@ impl Rollback {
 fn suggest_revision(result: &str, stack: &StackName, revision: u64) {
     let name = &stack.name;
     let hint = match revision {
-        0 | 1 => "--to N selects an earlier revision, but this stack has none".to_owned(),
+        0 | 1 => "this stack has no earlier revision to roll back to".to_owned(),
         _ => format!(
             "to undo that revision, run `anneal stack rollback {name} --to {}`",
             revision - 1

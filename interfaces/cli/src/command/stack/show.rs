@@ -60,13 +60,14 @@ impl Show {
 /// Arguments of `anneal stack export`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Prints JSON in the format of `openstack stack export`: the template, environment, \
-     parameters, files and each resource's object ID. `anneal stack adopt` creates a stack \
-     from this output. Hidden parameters are omitted unless --show-secrets is given.\n\nWith \
-     --tfstate, writes a state file with which Terraform can manage the same objects. State \
-     files contain secrets in plain text, so --show-secrets is required. An existing state \
-     file is copied to FILE.backup, and the new file continues its lineage. A stack that \
-     was applied from a Terraform configuration can only be exported with --tfstate."
+    after_help = "Prints JSON in the format of `openstack stack export`: the template, \
+        environment, parameters, files and each resource's object ID. `anneal stack adopt` \
+        creates a stack from this output. Hidden parameters are omitted unless --show-secrets is \
+        given.\n\nWith --tfstate, writes a state file with which Terraform can manage the same \
+        objects. State files contain secrets in plain text, so --show-secrets is required. An \
+        existing state file is copied to FILE.backup, and the new file continues its \
+        lineage.\n\n--tfstate is required if the stack was created from a Terraform \
+        configuration."
 )]
 pub(crate) struct Export {
     #[command(flatten)]

@@ -136,10 +136,10 @@ impl Update {
 /// Arguments of `anneal stack adopt`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "FILE is the output of `anneal stack export` or `openstack stack export`. Each resource \
-     adopts its existing object, which is then updated to match the template. Resources \
-     without an object are created. No other system may still manage the objects, so abandon \
-     the original stack first."
+    after_help = "FILE is the output of `anneal stack export` or `openstack stack export`. Each \
+        resource adopts its existing object, which is then updated to match the template. \
+        Resources without an object are created. Abandon the original stack first, so that two \
+        stacks do not manage the same objects."
 )]
 pub(crate) struct Adopt {
     #[command(flatten)]

@@ -103,8 +103,8 @@ impl TfstateImport<'_> {
                 }
                 false => {
                     "note: Terraform still manages these objects. After verifying the stack, \
-                     remove them from its state by running this in the configuration \
-                     directory: terraform state list | xargs -d '\\n' terraform state rm"
+                     remove them from the Terraform state. In the configuration directory, run: \
+                     terraform state list | xargs -d '\\n' terraform state rm"
                 }
             });
             let stack = ctx.stack(self.stack);
@@ -120,8 +120,9 @@ impl TfstateImport<'_> {
         if self.file.is_dir() {
             return Err(Failure::with_hint(
                 format!("{} is a directory", self.file.display()),
-                "pass the path of terraform.tfstate; for a remote state, run this in that \
-                 directory: terraform state pull | anneal stack import STACK --tfstate -",
+                "pass the path of terraform.tfstate; for a remote state, go to the Terraform \
+                 configuration directory and run: terraform state pull | anneal stack import \
+                 STACK --tfstate -",
             ));
         }
         let text = read_document(self.file, &self.inputs.limits.limits())?;

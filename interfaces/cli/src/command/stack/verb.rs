@@ -234,10 +234,11 @@ impl StackOperation<'_> {
 /// Arguments of `anneal stack check`.
 #[derive(Debug, Args)]
 #[command(
-    after_help = "Drift is repaired or only reported, depending on the stack's --drift policy. With \
-     --wait, the command waits for the repair to complete. Exits with code 1 if a resource \
-     could not be read.\n\nWith --report-only, the command records and repairs nothing, whatever \
-     the policy, and exits with code 6 if drift is detected or an action is held for approval."
+    after_help = "Drift is repaired or only reported, depending on the stack's --drift policy. \
+        With --wait, the command waits for the repair to complete. Exits with code 1 if a \
+        resource could not be read.\n\nWith --report-only, drift is neither recorded nor \
+        repaired, regardless of the policy. The command then exits with code 6 if drift is \
+        detected or an action is held for approval."
 )]
 pub(crate) struct Check {
     #[command(flatten)]
@@ -366,14 +367,15 @@ async fn note_report_limits(client: &Client, stack: &StackName, has_unrecorded_d
     };
     if has_unrecorded_drift && !current.language.is_empty() {
         output::note(
-            "note: --report-only does not record the drift; to include the drift in a plan or an \
-             apply, pass -refresh=true",
+            "note: `anneal plan` and `anneal apply` will not see this drift unless you pass \
+             -refresh=true, because --report-only does not update the state",
         );
     }
     let counts = current.counts.unwrap_or_default();
     if let unsettled @ 1.. = counts.total.saturating_sub(counts.settled) {
         output::note(&format!(
-            "note: skipped {} with pending actions; to list the actions, run `anneal plan --stack {}`",
+            "note: the drift check skipped {} with pending actions; to list the actions, run \
+             `anneal plan --stack {}`",
             text::pluralize(unsettled, "resource"),
             stack.name
         ));

@@ -50,7 +50,10 @@ fn approve_shows_the_objects_and_releases_only_the_selected_actions() {
     ];
     assert_contains(&unconfirmed.stdout, &expected);
     let unknown = project.run("stack approve shop data dat --yes --wait", 1);
-    assert_contains(&unknown.stderr, &["no action is held for resource dat;"]);
+    assert_contains(
+        &unknown.stderr,
+        &["resource dat has no action that needs approval;"],
+    );
     let declined = project.terminal("stack approve shop --wait").answer("no\n");
     assert_eq!(declined.0, 1, "{}", declined.1);
     assert!(project.has("data-1") && !project.has("data-2"));

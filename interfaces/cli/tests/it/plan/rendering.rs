@@ -161,7 +161,10 @@ resources:
 ",
     );
     let plan = project.run("plan shop.yaml", 0).stdout;
-    assert_contains(&plan, &["The members of group are known after apply."]);
+    assert_contains(
+        &plan,
+        &["The resources in group will be known only after apply."],
+    );
     let plan = project.json("plan shop.yaml --json");
     assert_eq!(plan["unknown_groups"], json!(["group"]));
 }

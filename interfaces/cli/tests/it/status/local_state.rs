@@ -55,7 +55,11 @@ fn interrupted_up_is_explained_by_the_missing_command_not_by_a_drain() {
         "resource explain app b",
         "resource show app b",
     ] {
-        let expected = ["no engine is running", "no command is running", advice];
+        let expected = [
+            "no engine is running",
+            "only while a command is running;",
+            advice,
+        ];
         assert_says(&project.run(arguments, 0), &expected, &["drain"]);
     }
     project.run("stack resume app --wait", 0);

@@ -335,13 +335,13 @@ fn certificate_expiry_is_capped_at_ca_expiry() {
     let ca = json(dir, "tls ca --days 10 --name Short");
     let output = run_ok(dir, "tls member db");
     let expected = format!(
-        "valid until {} (limited by the CA's expiry)",
+        "valid until {} (a certificate cannot outlive its CA)",
         ca["ends"].as_str().expect("a time")
     );
     assert!(output.contains(&expected), "{output}");
     assert_eq!(show_certificate(dir, "tls/db.crt")["ends"], ca["ends"]);
     let output = run_ok(dir, "tls member other --days 9");
-    assert!(!output.contains("limited by the CA"), "{output}");
+    assert!(!output.contains("cannot outlive its CA"), "{output}");
 }
 
 #[test]

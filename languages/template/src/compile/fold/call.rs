@@ -253,7 +253,8 @@ impl<'t> Folder<'_, 't, '_> {
         if !has_branches {
             return Err(self.error(
                 entry.value,
-                "if takes [condition, value if true, value if false?]",
+                "`if` expects [condition, value if true] or [condition, value if true, value if \
+                 false]",
             ));
         }
         let lazy_errors = self.uses.lazy_errors;
@@ -280,7 +281,11 @@ impl<'t> Folder<'_, 't, '_> {
 
     /// Rejects a name that comes from a hidden parameter, because names are displayed unmasked.
     pub(super) fn reject_hidden_name(&mut self, entry: Entry<'t>) -> Reported {
-        self.error(entry.value, "a name must not come from a hidden parameter")
+        self.error(
+            entry.value,
+            "the name of a resource, attribute or parameter must not come from \
+             a hidden parameter, because names are displayed unmasked",
+        )
     }
 
     /// Folds `resource_facade`, which reads a setting of the parent resource of a nested template.
@@ -464,12 +469,14 @@ impl<'t> Folder<'_, 't, '_> {
                 continue;
             };
             if schema.at(inside).is_some_and(|schema| schema.as_written) {
-                let subject = match hidden {
-                    true => "YAML changes an unquoted value".to_owned(),
+                let yaml_conversion = match hidden {
+                    true => {
+                        "YAML converts an unquoted value to a type other than string".to_owned()
+                    }
                     false => misread.describe(),
                 };
                 let message = format!(
-                    "{subject} in the parameter {name:?}, but this property needs the \
+                    "{yaml_conversion} in the parameter {name:?}, but this property needs the \
                      literal text: quote the parameter value"
                 );
                 return Err(self.error(entry.value, message));

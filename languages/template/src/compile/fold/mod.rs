@@ -338,7 +338,7 @@ impl<'t> Folder<'_, 't, '_> {
             if !takes_map || function::is_removed(name) {
                 return Err(self.error(entry.key, message));
             }
-            let message = format!("{message}; the map is used as data");
+            let message = format!("{message}; the map is kept as a literal value");
             self.reporter.warning(entry.key, path(), message);
         } else if !takes_map && nearest(name, Function::names()).is_some() {
             let known = Function::names();
@@ -347,7 +347,8 @@ impl<'t> Folder<'_, 't, '_> {
                 .unknown(entry.key, path(), "function", name, known));
         } else if let Some(function) = function::suggest_for_typo(name) {
             let message = format!(
-                "{name:?} is not a function, so the map is used as data; did you mean {function}?"
+                "{name:?} is not a function, so the map is kept as a literal value; did you mean \
+                 {function}?"
             );
             self.reporter.warning(entry.key, path(), message);
         }

@@ -23,8 +23,8 @@ impl<'t> Folder<'_, 't, '_> {
     /// Anneal evaluates the call, whereas Heat would treat it as an ordinary map.
     pub(super) fn warn_about_newer_call(&mut self, entry: Entry<'t>, version: &str) {
         let message = format!(
-            "Heat reads this call as data, because {} needs heat_template_version {version} or \
-             later; raise the version",
+            "Heat would treat this call as a plain map, because {} needs heat_template_version \
+             {version} or later; raise the version",
             entry.name()
         );
         self.reporter.warning(entry.key, self.place.text(), message);
@@ -40,7 +40,8 @@ impl<'t> Folder<'_, 't, '_> {
     ) -> Value {
         let name = entry.name();
         let message = format!(
-            "{name} is not a function before version {version}, so the map is used as data"
+            "{name} is not a function before version {version}, so the map is kept as a literal \
+             value"
         );
         self.reporter.warning(entry.key, self.place.text(), message);
         Value::Map(Entries::from_iter([(name.to_owned(), value)]))

@@ -75,7 +75,7 @@ impl<'a, 't> Folder<'a, 't, '_> {
             Some(other) if other.is_pending() => {
                 return Err(self.error(
                     entry.value,
-                    "the name of the resource must not depend on resources",
+                    "the resource name in a reference cannot be computed from another resource",
                 ));
             }
             _ => return Err(self.error(entry.value, form)),

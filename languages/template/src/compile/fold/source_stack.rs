@@ -22,7 +22,8 @@ impl<'t> Folder<'_, 't, '_> {
         entry: Entry<'t>,
     ) -> Result<Value, Reported> {
         if parts.iter().any(Value::is_pending) {
-            let message = "the path into another stack's outputs must not depend on resources";
+            let message = "to read another stack's output, the get_attr arguments must not depend \
+                           on other resources";
             return Err(self.error(entry.value, message));
         }
         let (value, path) = match parts {
@@ -36,8 +37,8 @@ impl<'t> Folder<'_, 't, '_> {
                 (Value::Text(source.name.clone()), path)
             }
             _ => {
-                let message = "for an existing stack, get_attr takes [resource, outputs, NAME, …], \
-                               [resource, outputs] or [resource, stack_name]";
+                let message = "to read from another stack, get_attr takes [resource, outputs, \
+                               NAME, …], [resource, outputs] or [resource, stack_name]";
                 return Err(self.error(entry.value, message));
             }
         };

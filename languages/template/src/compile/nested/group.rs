@@ -311,7 +311,10 @@ impl GroupProperties<'_> {
             }
         }
         match member.type_name.is_empty() {
-            true => Err((property, "must specify the `type` of the members".into())),
+            true => Err((
+                property,
+                "the group's resource definition must specify the `type` of the members".into(),
+            )),
             false => Ok(member),
         }
     }

@@ -210,9 +210,9 @@ impl ResourceCompiler<'_, '_> {
             warn("", message);
         }
         if found.batches.falls_short {
-            let message = "the group has no more members than `min_in_service`, so one member at a \
-                           time is out of service during this update; add a member first to avoid \
-                           this";
+            let message = "the group is too small to keep `min_in_service` members running, \
+                 because this update takes one member at a time out of service; add a member first \
+                 to avoid this";
             warn("", message);
         }
     }

@@ -72,8 +72,9 @@ impl ResourceCompiler<'_, '_> {
             };
             if let Some(function) = own.as_object()?.values().find_map(function_in) {
                 let message = format!(
-                    "member {} calls {function}, but an update of a group's nested stack can only \
-                     set literal values; change the parent template instead",
+                    "group member {} uses the function {function}, but an update of the group's \
+                     nested stack accepts only literal values; change the parent template \
+                     instead",
                     member.name
                 );
                 self.report_error(composite, "", message);

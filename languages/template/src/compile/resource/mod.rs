@@ -444,14 +444,15 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         if body > limits.definition_bytes {
             let max_bytes = limits.definition_bytes;
             report(format!(
-                "the definition is {body} bytes, but the limit is {max_bytes}"
+                "the resource definition is {body} bytes, but the limit is {max_bytes}"
             ));
             return None;
         }
         if both > limits.resource_bytes {
             report(format!(
-                "the resource's source and definition total {both} bytes, but the limit is \
-                 {}; move long strings into files and include them with get_file",
+                "the resource is too large: its template text and compiled form total {both} \
+                 bytes, but the limit is {}; move long strings into files and include them with \
+                 get_file",
                 limits.resource_bytes
             ));
             return None;
@@ -460,7 +461,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         if self.compiled_bytes > limit {
             if before <= limit {
                 report(format!(
-                    "the total size of all definitions exceeds {limit} bytes at this resource"
+                    "the total size of all resource definitions exceeds {limit} bytes; split the \
+                     stack"
                 ));
             }
             return None;
@@ -470,7 +472,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let files: usize = files.map(|file| file.content.len()).sum();
         if !limits.memory.grants(RESOURCE_BYTES + both + files) {
             report(
-                "not enough memory to compile this resource and the remaining resources".to_owned(),
+                "not enough memory to compile this resource; the rest of the template was not \
+                 compiled"
+                    .to_owned(),
             );
             self.is_out_of_memory = true;
             return None;
@@ -497,7 +501,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         let outermost = name.split('/').next().unwrap_or(&name);
         if provider.expressions.reads(outermost) {
             let message = format!(
-                "dependency cycle: the configuration of this resource's provider reads \
+                "dependency cycle: {outermost} uses a provider whose configuration refers back to \
                  {outermost}; select another provider with `provider: NAME`"
             );
             folder.error(at.key, message);

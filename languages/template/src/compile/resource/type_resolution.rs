@@ -118,7 +118,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
             format!("unknown resource type {type_name:?}")
         } else {
             format!(
-                "unknown resource type {resolved:?}, to which the environment maps {type_name:?}"
+                "unknown resource type {resolved:?} (mapped from {type_name:?} in \
+                 `resource_registry`)"
             )
         };
         if provider_of(&resolved).is_some() && self.context.providers.has_problem() {

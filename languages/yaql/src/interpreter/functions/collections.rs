@@ -20,7 +20,7 @@ pub(super) fn is_in(item: &Item, within: &Item, evaluator: &mut Evaluator<'_>) -
             }
             false
         }
-        (_, other) => return Err(type_error("a list", other)),
+        (_, other) => return Err(type_error("expected a list", other)),
     };
     Ok(Item::Bool(found))
 }
@@ -87,14 +87,16 @@ pub(super) fn dict(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         return call.evaluator.map(pairs);
     }
     if call.count() > 1 {
-        return Err("expected key => value arguments or a single list of pairs".into());
+        return Err(
+            "expected arguments of the form `key => value`, or a single list of pairs".into(),
+        );
     }
     let collection = call.collection(0)?;
     let pairs = collection.items.iter().map(|pair| match pair {
         Item::Collection(pair) if pair.items.len() >= 2 => {
             Ok((pair.items[0].clone(), pair.items[1].clone()))
         }
-        other => Err(type_error("a list of pairs", other)),
+        other => Err(type_error("expected a list of pairs", other)),
     });
     let pairs = pairs.collect::<YaqlResult<Vec<_>>>()?;
     call.evaluator.map(pairs)
@@ -119,7 +121,7 @@ pub(super) fn len(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         Item::Text(text) => text.chars().count(),
         Item::Collection(collection) => collection.items.len(),
         Item::Map(map) => map.entries.len(),
-        other => return Err(type_error("a list, a map or a string", &other)),
+        other => return Err(type_error("expected a list, a map or a string", &other)),
     };
     Ok(Item::Int(length as i128))
 }
@@ -152,7 +154,7 @@ pub(super) fn concat(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     if let Some(Item::Text(_)) = args.first() {
         let texts = args.iter().map(|item| match item {
             Item::Text(text) => Ok(&**text),
-            other => Err(type_error("all arguments to be strings", other)),
+            other => Err(type_error("expected all arguments to be strings", other)),
         });
         let texts = texts.collect::<YaqlResult<Vec<&str>>>()?;
         call.evaluator
@@ -162,7 +164,7 @@ pub(super) fn concat(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let mut joined = Vec::new();
     for item in &args {
         let Item::Collection(collection) = item else {
-            return Err(type_error("only lists or only strings", item));
+            return Err(type_error("expected only lists or only strings", item));
         };
         call.evaluator.spend(collection.items.len())?;
         call.evaluator

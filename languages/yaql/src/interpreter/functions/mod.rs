@@ -86,9 +86,9 @@ const fn unsupported(
     }
 }
 
-const NONDETERMINISTIC: &str = "its result is not deterministic";
+const NONDETERMINISTIC: &str = "the function's result is not deterministic";
 const NO_DATETIME: &str = "date and time values are not implemented";
-const INFINITE: &str = "it produces an infinite sequence";
+const INFINITE: &str = "the function produces an infinite sequence";
 
 const TABLE: &[Builtin] = &[
     // Control flow and type checks.
@@ -400,28 +400,28 @@ impl<'c> Call<'c, '_> {
                     .charge(collection.items.len() / KEYS_PER_STEP)?;
                 Ok(collection)
             }
-            other => Err(type_error("a list", &other)),
+            other => Err(type_error("expected a list", &other)),
         }
     }
 
     fn map(&mut self, index: usize) -> YaqlResult<std::rc::Rc<Map>> {
         match self.value(index)? {
             Item::Map(map) => Ok(map),
-            other => Err(type_error("a map", &other)),
+            other => Err(type_error("expected a map", &other)),
         }
     }
 
     fn text(&mut self, index: usize) -> YaqlResult<std::rc::Rc<str>> {
         match self.value(index)? {
             Item::Text(text) => Ok(text),
-            other => Err(type_error("a string", &other)),
+            other => Err(type_error("expected a string", &other)),
         }
     }
 
     fn integer(&mut self, index: usize) -> YaqlResult<i128> {
         match self.value(index)? {
             Item::Int(number) => Ok(number),
-            other => Err(type_error("an integer", &other)),
+            other => Err(type_error("expected an integer", &other)),
         }
     }
 
@@ -430,7 +430,7 @@ impl<'c> Call<'c, '_> {
         match self.optional(index, name)? {
             None => Ok(None),
             Some(Item::Int(number)) => Ok(Some(number)),
-            Some(other) => Err(type_error("an integer", &other)),
+            Some(other) => Err(type_error("expected an integer", &other)),
         }
     }
 
@@ -444,5 +444,5 @@ impl<'c> Call<'c, '_> {
 }
 
 fn type_error(expected: &str, actual: &Item) -> YaqlError {
-    format!("expected {expected}, found {}", actual.describe_type()).into()
+    format!("{expected}, found {}", actual.describe_type()).into()
 }

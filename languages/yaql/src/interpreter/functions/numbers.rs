@@ -138,7 +138,7 @@ fn repeat_value(repeated: &Item, times: i128, evaluator: &mut Evaluator<'_>) -> 
             let items = many.items.iter().cycle().take(count).cloned();
             evaluator.collection(Shape::List, items.collect())
         }
-        other => Err(type_error("a string or a list", other)),
+        other => Err(type_error("expected a string or a list", other)),
     }
 }
 
@@ -179,7 +179,7 @@ pub(super) fn abs(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     match call.value(0)? {
         Item::Int(number) => Ok(Item::Int(number.saturating_abs())),
         Item::Float(number) => Ok(Item::Float(number.abs())),
-        other => Err(type_error("a number", &other)),
+        other => Err(type_error("expected a number", &other)),
     }
 }
 
@@ -188,7 +188,7 @@ pub(super) fn sign(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     let zero = Item::Int(0);
     match number.as_float().and_then(|_| number.compare(&zero)) {
         Some(order) => Ok(Item::Int(order as i128)),
-        None => Err(type_error("a number", &number)),
+        None => Err(type_error("expected a number", &number)),
     }
 }
 
@@ -199,7 +199,7 @@ pub(super) fn round(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         .ok()
         .filter(|digits| digits.abs() < 300);
     let Some(digits) = digits else {
-        return Err("the number of digits must be between -299 and 299".into());
+        return Err("the rounding precision must be between -299 and 299".into());
     };
     match call.value(0)? {
         Item::Int(number) if digits >= 0 => Ok(Item::Int(number)),
@@ -223,7 +223,7 @@ pub(super) fn round(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
             let unit = 10_f64.powi(-digits);
             Ok(Item::Float((number / unit).round_ties_even() * unit))
         }
-        other => Err(type_error("a number", &other)),
+        other => Err(type_error("expected a number", &other)),
     }
 }
 
@@ -239,7 +239,7 @@ pub(super) fn pow(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     }
     match (base.as_float(), exponent.as_float()) {
         (Some(base), Some(exponent)) => Ok(Item::Float(base.powf(exponent))),
-        _ => Err(type_error("numbers", &base)),
+        _ => Err(type_error("expected numbers", &base)),
     }
 }
 

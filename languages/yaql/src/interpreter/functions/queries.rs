@@ -19,7 +19,7 @@ pub(super) fn coalesce(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 pub(super) fn switch(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     for node in call.arguments {
         let NodeKind::Pair(condition, value) = &node.kind else {
-            return Err("expected condition => value arguments".into());
+            return Err("each argument must have the form `condition => value`".into());
         };
         if call.apply(condition, [])?.is_truthy() {
             return call.apply(value, []);
@@ -430,8 +430,10 @@ pub(super) fn join(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         let (collection, separator) = match (call.value(0)?, call.value(1)?) {
             (Item::Collection(collection), Item::Text(separator))
             | (Item::Text(separator), Item::Collection(collection)) => (collection, separator),
-            (Item::Collection(_), other) => return Err(type_error("a string separator", &other)),
-            (_, other) => return Err(type_error("a list and a string separator", &other)),
+            (Item::Collection(_), other) => {
+                return Err(type_error("expected a string separator", &other));
+            }
+            (_, other) => return Err(type_error("expected a list and a string separator", &other)),
         };
         call.evaluator.charge(collection.items.len())?;
         let printed: Vec<String> = collection

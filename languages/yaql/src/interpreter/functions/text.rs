@@ -54,7 +54,7 @@ pub(super) fn split(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
             return string_list(call, parts.into_iter());
         }
         (Item::Text(text), separator) => (text, separator),
-        (other, _) => return Err(type_error("a string", &other)),
+        (other, _) => return Err(type_error("expected a string", &other)),
     };
     let limit = splits.and_then(max_parts).unwrap_or(usize::MAX);
     match separator {
@@ -80,7 +80,10 @@ pub(super) fn split(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
             string_list(call, text.splitn(limit, &*separator))
         }
         Some(Item::Text(_)) => Err("the separator must not be empty".into()),
-        Some(other) => Err(type_error("a string or a pattern as the separator", &other)),
+        Some(other) => Err(type_error(
+            "expected a string or a pattern as the separator",
+            &other,
+        )),
     }
 }
 
@@ -126,7 +129,12 @@ fn trimmed(call: &mut Call<'_, '_>, at: usize, start: bool, end: bool) -> YaqlRe
                 .charge(text.len().saturating_mul(characters.len()) / BYTES_PER_STEP)?;
             Box::new(move |c| characters.contains(c))
         }
-        Some(other) => return Err(type_error("a string of characters to trim", &other)),
+        Some(other) => {
+            return Err(type_error(
+                "expected a string of characters to trim",
+                &other,
+            ));
+        }
     };
     let mut rest = &*text;
     if start {
@@ -219,7 +227,7 @@ pub(super) fn replace(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
             let value = call.value(2)?;
             super::collections::replace_range(call, vec![value])
         }
-        (other, _) => Err(type_error("a string or a list", &other)),
+        (other, _) => Err(type_error("expected a string or a list", &other)),
     }
 }
 
@@ -302,7 +310,10 @@ pub(super) fn replace_by(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
         let groups = groups(call, &text, found)?;
         match call.apply(replacer, groups)? {
             Item::Text(text) => Ok(text.to_string()),
-            other => Err(type_error("an expression that returns a string", &other)),
+            other => Err(type_error(
+                "expected an expression that returns a string",
+                &other,
+            )),
         }
     })
 }
@@ -366,7 +377,7 @@ fn find_index(call: &mut Call<'_, '_>, is_last: bool) -> YaqlResult<Item> {
             };
             byte.map(|byte| start as usize + within[..byte].chars().count())
         }
-        other => return Err(type_error("a string or a list", &other)),
+        other => return Err(type_error("expected a string or a list", &other)),
     };
     Ok(Item::Int(found.map_or(-1, |at| at as i128)))
 }
@@ -453,8 +464,11 @@ pub(super) fn regex_matches(
             pattern.charge_search(text)?;
             Ok(pattern.is_match(text))
         }
-        (Item::Text(_), other) => Err(type_error("a pattern", other)),
-        (other, _) => Err(type_error("a string to search", other)),
+        (Item::Text(_), other) => Err(type_error("expected a pattern", other)),
+        (other, _) => Err(type_error(
+            "expected a string to match against the pattern",
+            other,
+        )),
     }
 }
 
@@ -477,8 +491,14 @@ fn pattern_and_text(call: &mut Call<'_, '_>) -> YaqlResult<PatternAndText> {
             pattern.charge_search(&text)?;
             Ok((pattern, text))
         }
-        (Item::Pattern(_), other) => Err(type_error("a string to search", &other)),
-        (_, other) => Err(type_error("a pattern created with regex()", &other)),
+        (Item::Pattern(_), other) => Err(type_error(
+            "expected a string to match against the pattern",
+            &other,
+        )),
+        (_, other) => Err(type_error(
+            "expected a pattern created with regex()",
+            &other,
+        )),
     }
 }
 

@@ -84,12 +84,15 @@ impl Impact {
             let name = &stack.row.name;
             let (rule, mut message) = if let Some(violation) = violation {
                 let subject = violation.subject;
-                let message = format!("stack {name} is frozen: the policy forbids {subject}");
+                let message = format!(
+                    "stack {name} is frozen and can run no actions, because the \
+                    namespace's policy forbids {subject}"
+                );
                 (violation.rule, message)
             } else if let Some(host) = host_outside_pool(state, compliance.policy, id) {
                 let message = format!(
-                    "stack {name} has resources on host {host}, whose actions wait until that \
-                     host joins the pool"
+                    "stack {name} has resources on host {host}; actions on them wait until that \
+                     host joins the namespace's host pool"
                 );
                 (Rule::Pool, message)
             } else {
@@ -143,8 +146,9 @@ fn missing_user(policy: &Policy, rules: &v1::NamespacePolicy) -> Option<PolicyWa
         || (rules.providers.as_ref()).is_none_or(|it| it.patterns.iter().any(allows_plugin))
         || (rules.provisioners.as_ref())
             .is_none_or(|it| it.patterns.iter().any(allows_provisioner));
-    let message = "the allowed commands, files or plugins use the member's own user, and so can \
-                   bypass the policy: add --user";
+    let message = "the policy allows commands, files or plugins, which have the Anneal server's \
+         OS privileges and so can bypass the policy: add --user to use a separate OS \
+         user";
     (runs_programs && policy.user.is_none()).then(|| warning("user", "", message.to_owned()))
 }
 
@@ -154,7 +158,7 @@ pub(super) fn changed_user(
 ) -> Option<PolicyWarning> {
     let previous = before.policy.as_ref().and_then(|it| it.user.as_deref());
     (before.stacks > 0 && previous != user).then(|| {
-        let user = user.map_or("the member's own user".to_owned(), |it| {
+        let user = user.map_or("the Anneal server's OS user".to_owned(), |it| {
             format!("user {it}")
         });
         let message = format!(
@@ -174,7 +178,10 @@ fn exceeded_limits(
         policy.check_resources(usage.resources),
     ];
     results.into_iter().filter_map(Result::err).map(|it| {
-        let message = format!("the namespace cannot grow beyond {}", it.subject);
+        let message = format!(
+            "the namespace already exceeds its quota and cannot grow: the quota does not allow {}",
+            it.subject
+        );
         warning(it.rule, "", message)
     })
 }

@@ -63,8 +63,8 @@ impl Redactor {
         self.load_resource(&request.name);
         if self.has_outlived_secrets(instance) {
             return Err(permission_denied(&format!(
-                "the log of resource {} may contain a secret that has since been replaced and can \
-                 no longer be masked: reading it needs the role operator",
+                "reading the log of resource {} requires the operator role, because the log may \
+                 contain an old secret that can no longer be masked",
                 request.name
             )));
         }

@@ -118,7 +118,9 @@ impl Api {
         match lifetime_ms {
             0 => Ok(DEFAULT_LIFETIME_MS),
             1..=MAX_LIFETIME_MS => Ok(lifetime_ms),
-            _ => Err(invalid_argument("a review must expire within 7 days")),
+            _ => Err(invalid_argument(
+                "the lifetime of a review cannot exceed 7 days",
+            )),
         }
     }
 

@@ -74,12 +74,14 @@ impl Unplanned<'_> {
                 "find the snapshot's revision with `anneal stack snapshot list`, and {}",
                 rollback("--to REVISION ")
             ),
-            Self::Abandon => "to release objects, give them `deletion_policy: retain` or a \
-                              `removed` block, and run `anneal plan --request-review`"
+            Self::Abandon => "to stop managing objects without deleting them, give them \
+                              `deletion_policy: retain` or a `removed` block, and run `anneal plan \
+                              --request-review`"
                 .to_owned(),
             Self::Suspend => format!(
-                "a suspension has no plan, so an administrator must first run `anneal namespace \
-                 set {namespace} --require-approval destructive`"
+                "suspending a stack produces no plan to approve. To allow suspending without \
+                 approval, ask an administrator to run `anneal namespace set {namespace} \
+                 --require-approval destructive`"
             ),
         }
     }
@@ -91,13 +93,15 @@ fn snapshot_stack(id: &str) -> String {
 }
 
 fn requirement(approval: Approval, namespace: &str, stack: &str, alternative: &str) -> String {
-    let changes = match approval {
-        Approval::Destructive => "changes that may destroy objects or remove a safeguard",
-        _ => "every change",
+    let required = match approval {
+        Approval::Destructive => {
+            "an approved plan for changes that may destroy objects or remove a safeguard"
+        }
+        _ => "an approved plan for every change",
     };
     format!(
-        "stack {stack} was not changed, because namespace {namespace} requires an approved plan \
-         for {changes}: {alternative}"
+        "stack {stack} was not changed, because namespace {namespace} requires {required}: \
+         {alternative}"
     )
 }
 
@@ -108,8 +112,8 @@ fn submission_alternative(header: &v1::SubmitHeader) -> String {
         v1::Verb::Delete => Unplanned::Delete.alternative(namespace, stack),
         v1::Verb::Rollback => Unplanned::Rollback(header.to_revision).alternative(namespace, stack),
         _ => format!(
-            "run `anneal plan {} --stack {stack} {}--request-review --namespace {namespace}` with \
-             the same inputs, and `anneal review apply ID` after the approval",
+            "run `anneal plan {} --stack {stack} {}--request-review --namespace {namespace}` \
+             with the same inputs. Once the review is approved, run `anneal review apply ID`",
             if header.configuration.is_some() {
                 "DIR"
             } else {

@@ -131,7 +131,7 @@ impl Reviews for Api {
             && !caller.has_role(Role::Operator, Some(&entry.review.namespace))
         {
             return Err(permission_denied(
-                "rejecting the plan of another identity requires the operator role",
+                "rejecting another user's plan requires the operator role",
             ));
         }
         let message = on_leader!(self, request, ReviewsClient, reject);
@@ -203,17 +203,24 @@ impl Api {
 fn conflict_of_interest(entry: &Entry, approver: &Identity) -> Option<String> {
     let (review, name) = (&entry.review, &approver.name);
     let reason = if approver.key.is_empty() || entry.stored.planner.is_empty() {
-        return Some("a review needs two authenticated identities: set ANNEAL_TOKEN both to request and to approve the review".to_owned());
+        return Some(
+            "a review needs two authenticated identities: the requester and the approver \
+             must each set ANNEAL_TOKEN to their own token"
+                .to_owned(),
+        );
     } else if approver.key == entry.stored.planner && *name == review.planned_by {
         format!("{name} cannot approve its own plan")
     } else if approver.key == entry.stored.planner {
         format!(
-            "{name} and {} count as one identity, because they share a name or come from the same \
-             namespace administrator",
+            "{name} and {} count as one identity, because their credentials have the same name \
+             or were issued by the same namespace administrator, who could use both",
             review.planned_by
         )
     } else if approver.token_created_ms > review.created_ms {
-        format!("{name} was created after the plan, and can approve only later plans")
+        format!(
+            "the access token of {name} was created after the plan; an approver's token must be \
+             older than the plan"
+        )
     } else {
         return None;
     };
@@ -232,31 +239,51 @@ fn wrong_state(review: &v1::Review) -> Status {
         )
     };
     let again = || "to request a new review, run `anneal plan --request-review`".to_owned();
+    let id = &review.id;
     let (code, state, advice) = match review.state() {
         ReviewState::Pending => (
             "review_required",
-            "is not approved yet",
+            format!("review {id} is not approved yet"),
             format!(
-                "ask an operator other than the planner to {}",
+                "ask an operator other than the plan's author to {}",
                 run("approve")
             ),
         ),
-        ReviewState::Approved => ("review_decided", "is already approved", run("apply")),
+        ReviewState::Approved => (
+            "review_decided",
+            format!("review {id} is already approved"),
+            run("apply"),
+        ),
         ReviewState::Applying => (
             "review_decided",
-            "is being applied",
+            format!("review {id} is being applied"),
             format!("if the apply was interrupted, {}", run("apply")),
         ),
-        ReviewState::Applied => ("review_decided", "was already applied", again()),
-        ReviewState::Rejected => ("review_decided", "was rejected", again()),
-        ReviewState::Expired => ("review_expired", "has expired", again()),
+        ReviewState::Applied => (
+            "review_decided",
+            format!("review {id} was already applied"),
+            again(),
+        ),
+        ReviewState::Rejected => (
+            "review_decided",
+            format!("review {id} was rejected"),
+            again(),
+        ),
+        ReviewState::Expired => (
+            "review_expired",
+            format!("review {id} has expired"),
+            again(),
+        ),
         ReviewState::Stale | ReviewState::Unspecified => (
             "plan_stale",
-            "is stale, because the stack or its credentials have changed since the plan",
+            format!(
+                "review {id} is stale, because the stack or its credentials have changed since \
+                 the plan"
+            ),
             again(),
         ),
     };
-    let message = format!("review {} {state}: {advice}", review.id);
+    let message = format!("{state}: {advice}");
     status(Code::FailedPrecondition, code, &message)
 }
 

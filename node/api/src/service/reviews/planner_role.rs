@@ -82,8 +82,8 @@ fn check_stored_parameters_are_safe(received: &ReceivedSubmission) -> Result<(),
     let uses_stored = header.keep_absent || header.verb() == v1::Verb::Patch;
     if header.nested_update.is_some() || (has_source && uses_stored) {
         return Err(permission_denied(
-            "combining new source with a stack's stored parameters could reveal secrets, so it \
-             requires the operator role: plan the whole template with `anneal plan TEMPLATE`",
+            "a plan that reuses the stack's stored parameters requires the operator role, because \
+             it could reveal secrets: submit the whole template with `anneal plan TEMPLATE`",
         ));
     }
     Ok(())

@@ -53,7 +53,10 @@ impl Delegation {
             return Ok(None);
         };
         if !Permit::from_request(request)?.caller.is_member || !is_forwarded(replica, metadata)? {
-            return Err(permission_denied("only a member can delegate a plan"));
+            return Err(permission_denied(
+                "only a cluster member can ask another member to compute \
+                a plan",
+            ));
         }
         let observed_ms = metadata.get(OBSERVED_MS);
         Ok(Some(Self {
@@ -165,10 +168,10 @@ fn host_unreachable(stack: &str, host: &PlanningHost) -> Status {
     let members: Vec<_> = host.members.iter().map(|it| it.0.to_string()).collect();
     let (id, members) = (&host.id, members.join(", "));
     let message = format!(
-        "the working directory of stack {stack} is on host {id}, where member {members} does not \
-         respond. Start the member and try again. If the host is lost, run `anneal cluster remove \
-         MEMBER` and `anneal engine forget {id}`; the next apply then starts with an empty \
-         directory on another host"
+        "the working directory of stack {stack} is on host {id}, but that host's cluster member \
+         ({members}) does not respond. Start the member and try again. If the host is lost, run \
+         `anneal cluster remove MEMBER` and `anneal engine forget {id}`; the next apply then \
+         starts with an empty directory on another host"
     );
     status(Code::FailedPrecondition, "host_unreachable", &message)
 }

@@ -190,7 +190,7 @@ parameters:
       - custom_constraint: timezone
 ";
     let found = diagnostics(&cloud, template, Duration::ZERO).await;
-    let expected = "could not be checked (blazar.reservation, timezone): no provider supports them";
+    let expected = "could not be checked (blazar.reservation, timezone): no provider supports these constraints";
     assert!(
         found.len() == 1 && found[0].ends_with(expected),
         "{found:?}"

@@ -23,12 +23,13 @@ impl Compiler {
         let texts = SourceTexts::read(received)?;
         let header = &received.header;
         if header.nested_update.is_some() {
-            let message = "a patch cannot update a nested stack: use an update with `keep_absent`";
+            let message = "nested stacks do not support patch requests: for a partial change, \
+                 send an update request with `keep_absent` set";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         if !header.imports.is_empty() {
-            let message = "a patch cannot import objects: use `anneal stack import`, which can also run \
-             before the patch";
+            let message = "a patch cannot import objects: run `anneal stack import` separately, \
+                           before or after the patch";
             return Err(SubmitError::Argument(message.to_owned()));
         }
         let environment = blobs::environment(stored, &current_stack)?;

@@ -171,7 +171,13 @@ impl Resubmission<'_> {
         current: &CurrentStack,
         mut declared: StackDeclaration,
     ) -> Result<Difference, SubmitError> {
-        let needs_whole = || SubmitError::Internal("the excerpt is insufficient".to_owned());
+        let needs_whole = || {
+            SubmitError::Internal(
+                "internal error: the change cannot be computed without compiling \
+                 the whole template"
+                    .to_owned(),
+            )
+        };
         let index = self.index.get().and_then(Option::as_ref);
         let index = index.ok_or_else(needs_whole)?;
         let mut set = declared.resources;

@@ -23,8 +23,8 @@ pub(super) fn assemble(
             Kind::TerraformState if terraform_state.is_none() => terraform_state = Some(data),
             _ => {
                 return Err(SubmitError::Argument(format!(
-                    "unexpected `{name}`: a Terraform configuration takes only files, one plan \
-                     record and one state file"
+                    "unexpected `{name}`: a Terraform submission can contain only the \
+                     configuration's files, one saved plan and one state file"
                 )));
             }
         }

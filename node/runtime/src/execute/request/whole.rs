@@ -132,8 +132,9 @@ fn values_for(
 fn ambiguous(property: &str, found: &[(Text, Value)]) -> ActionResult {
     let names: Vec<&str> = found.iter().map(|(name, _)| &**name).collect();
     outcome::permanent_failure(format!(
-        "`{property}` could refer to any of {}, which have the same text but different settings: \
-         make their texts differ",
+        "`{property}` could refer to any of {}, because these software configs have identical \
+         content but different settings: make the content of each unique, for example with a \
+         comment",
         names.join(", ")
     ))
 }

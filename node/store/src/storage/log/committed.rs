@@ -55,10 +55,10 @@ impl LogStore {
 
 fn conflict(index: u64, committed: LogId) -> io::Error {
     let text = format!(
-        "the leader's log conflicts with this member's log from entry {index}, although \
-         entries up to {} are committed here. Files were rolled back on this \
-         member or on other members. No entries were removed. Stop all members and keep \
-         their data directories until you have determined which are correct",
+        "the leader's log conflicts with this member's log from entry {index}, although entries \
+         up to {} are committed here. Files were rolled back on this member or on other members. \
+         No entries were removed. Stop all members and keep their data directories until you \
+         know which members lost data",
         committed.index
     );
     io::Error::new(io::ErrorKind::InvalidData, text)

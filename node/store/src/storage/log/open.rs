@@ -124,8 +124,8 @@ pub(super) fn check_end(
         )
     } else if sequence < acknowledged.sequence {
         format!(
-            "the log ends at write {sequence}, but this member has acknowledged writes up to \
-             {}, including votes",
+            "the log records only {sequence} writes, but this member has acknowledged {} writes \
+             (log entries and votes)",
             acknowledged.sequence
         )
     } else {

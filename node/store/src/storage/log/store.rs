@@ -297,6 +297,6 @@ mod tests {
         let file = std::fs::File::options().write(true).open(newest).unwrap();
         file.set_len(file.metadata().unwrap().len() - 1).unwrap();
         let error = LogStore::open(directory.path(), 1 << 10).err().unwrap();
-        assert!(error.to_string().contains("including votes"), "{error}");
+        assert!(error.to_string().contains("entries and votes"), "{error}");
     }
 }

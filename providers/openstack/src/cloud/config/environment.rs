@@ -103,7 +103,7 @@ impl Environment {
             return Err(format!(
                 "namespace {namespace} cannot use the member's clouds.yaml or cloud credentials; \
                  set OS_AUTH_URL and the related variables with `anneal secret set --namespace \
-                 {namespace}`, and do not name a `cloud`"
+                 {namespace}`, and remove `cloud` from `providers`"
             ));
         }
         let mut merged = json!({});

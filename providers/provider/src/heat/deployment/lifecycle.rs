@@ -119,8 +119,8 @@ pub(super) fn continue_delete(
         if id.is_empty() || request.missing_servers.iter().any(|missing| missing == id) {
             awaited.configs.remove(name);
             ctx.remark(&format!(
-                "did not wait for the DELETE config: server {id} is gone, or belongs to no stack \
-                 in this namespace"
+                "did not wait for the deployment's DELETE action: server {id} was not found in \
+                 any stack in this namespace"
             ));
         }
     }

@@ -56,8 +56,9 @@ pub(super) fn schema(type_name: &str) -> TypeSchema {
         PropertySchema::new(
             "actions",
             &[Kind::List],
-            "The actions that run the config: CREATE, UPDATE, DELETE, SUSPEND or RESUME. A \
-             SoftwareComponent lists its own actions.",
+            "The lifecycle actions during which the server runs the software configuration: \
+             CREATE, UPDATE, DELETE, SUSPEND or RESUME. A SoftwareComponent lists its own \
+             actions.",
         )
         .default(json!(["CREATE", "UPDATE"])),
         PropertySchema::new(
@@ -80,7 +81,8 @@ pub(super) fn schema(type_name: &str) -> TypeSchema {
             PropertySchema::new(
                 "input_key",
                 &[Kind::String],
-                "The key that marks an input reference in the config.",
+                "The name of the function that inserts an input value into the configuration, as \
+                 in `{get_input: NAME}`.",
             )
             .default("get_input"),
             PropertySchema::new(

@@ -82,62 +82,63 @@ fn plan_that_contradicts_configuration_is_reported() {
         (
             json!({}),
             json!({"name": "m"}),
-            r#"name: planned "m", but the configuration has "n""#,
+            r#"name: the provider planned "m", but the configuration has "n""#,
         ),
         (
             json!({"zone": "a"}),
             json!({"zone": "b"}),
-            r#"zone: planned "b", but the configuration has "a""#,
+            r#"zone: the provider planned "b", but the configuration has "a""#,
         ),
         (
             json!({}),
             json!({"secret": "s"}),
-            "secret: planned a secret value, but the configuration has null",
+            "secret: the provider planned a secret value, but the configuration has null",
         ),
         (
             json!({"password": "p"}),
             json!({"password": "p2"}),
-            "password: a value was planned for a write-only attribute",
+            "password: the provider planned a value for a write-only attribute, which must be \
+             null in a plan",
         ),
         (
             json!({}),
             json!({"list": null}),
-            "list: planned null, but the configuration has []",
+            "list: the provider planned null, but the configuration has []",
         ),
         (
             json!({}),
             json!({"list": [{}]}),
-            "list: planned 1 element(s), but the configuration has 0",
+            "list: the provider planned 1 element(s), but the configuration has 0",
         ),
         (
             json!({"list": [{"port": "1"}]}),
             json!({"list": [{"port": "2"}]}),
-            r#"list[0].port: planned "2", but the configuration has "1""#,
+            r#"list[0].port: the provider planned "2", but the configuration has "1""#,
         ),
         (
             json!({"map": {"a": {}}}),
             json!({"map": {"a": {}, "b": {}}}),
-            "map.b: the element was planned, but is not in the configuration",
+            "map.b: the provider planned a map key that is not in the configuration",
         ),
         (
             json!({"single": {}}),
             json!({}),
-            "single: planned null, but the configuration has {}",
+            "single: the provider planned null, but the configuration has {}",
         ),
         (
             json!({}),
             json!({"single": {}}),
-            "single: planned {}, but the configuration has null",
+            "single: the provider planned {}, but the configuration has null",
         ),
         (
             json!({"objects": [{"a": "1"}]}),
             json!({"objects": [{"a": "2"}]}),
-            r#"objects[0].a: planned "2", but the configuration has "1""#,
+            r#"objects[0].a: the provider planned "2", but the configuration has "1""#,
         ),
         (
             json!({"objects": [{"a": "1"}]}),
             json!({}),
-            r#"objects: planned null, but the configuration has [{"a":"1"}]"#,
+            r#"objects: the provider planned null, but the configuration has [{"a":"1"}]"#,
         ),
     ] {
         assert_eq!(faults(&Json::Null, config, planned), [wanted]);
@@ -155,8 +156,9 @@ fn known_value_cannot_be_planned_as_unknown() {
     assert_eq!(
         found,
         [
-            r#"name: planned an unknown value, but the configuration has "n""#,
-            r#"list: planned an unknown value, but the configuration has [{"port":"1"}]"#,
+            r#"name: the provider planned an unknown value, but the configuration has "n""#,
+            "list: the provider planned an unknown value, but the configuration has \
+             [{\"port\":\"1\"}]",
         ]
     );
     let same = Value::object(planned);

@@ -83,12 +83,12 @@ fn known_planned_value_must_match_result() {
         (
             json!({"tags": {"a": "1"}}),
             json!({"tags": {}}),
-            "tags.a: the element was planned, but is absent",
+            "tags.a: the provider's result omits a map key that its plan included",
         ),
         (
             json!({"tags": {}}),
             json!({"tags": {"a": "1"}}),
-            "tags.a: the element was not planned, but is present",
+            "tags.a: the provider returned a map key that its plan did not include",
         ),
         (
             json!({"any": {"a": 1}}),
@@ -108,12 +108,12 @@ fn known_planned_value_must_match_result() {
         (
             json!({"name": "x"}),
             json!(null),
-            "the object was planned, but is absent",
+            "the provider returned null instead of the planned object",
         ),
         (
             json!(null),
             json!({"name": "x"}),
-            "the object was planned to be absent, but is present",
+            "the provider returned an object that its plan did not include",
         ),
     ] {
         let found = result_faults(&schema(), &value(&planned), &value(&actual));

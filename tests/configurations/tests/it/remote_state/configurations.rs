@@ -126,7 +126,7 @@ fn apply_clears_the_report_even_if_no_resource_changes() {
     apply_sibling(&project, "net", &NET.replace("10.0.", "10.1."), &[]);
     let plan = project.anneal().run(&["plan", "--detailed-exitcode"]);
     assert_eq!(plan.code, 2, "{plan:?}");
-    assert_contains(&plan.out, "records the outputs");
+    assert_contains(&plan.out, "reads from other stacks have changed");
     project.apply();
     assert_eq!(show(&project, "app")["out_of_date"], Value::Null);
     project.assert_no_changes();

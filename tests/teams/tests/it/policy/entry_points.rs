@@ -312,7 +312,7 @@ parameters: {{size: {{type: string, default: a, constraints: [{{custom_constrain
     );
     project.write("constraint.yaml", &template(&constraint));
     let output = run(project, "stack create a -f constraint.yaml");
-    assert_contains(&output, "no provider supports them");
+    assert_contains(&output, "no provider supports these constraints");
     assert!(site.openstack.journal().is_empty());
 
     for key in ["$program", "$computed"] {

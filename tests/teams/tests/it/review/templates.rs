@@ -73,7 +73,7 @@ fn stale_expired_and_rejected_plans_are_not_applied() {
     ben.fails(&format!("review approve {expired} --yes"), "has expired");
     ci.fails(
         "plan web.yaml --request-review --expires-in 200h",
-        "within 7 days",
+        "cannot exceed 7 days",
     );
     ann.fails(&format!("review show {stale}/content"), "has no review");
 

@@ -252,7 +252,10 @@ fn delete_that_returns_a_state_does_not_forget_the_object() {
     fixture.declare_faulty("ignore@delete", "value: 1");
     fixture.anneal().ok(UP);
     fixture.anneal().ok(&["stack", "delete", "stack"]);
-    fixture.wait_for_output(&["stack", "events", "stack"], &["still has a state"]);
+    fixture.wait_for_output(
+        &["stack", "events", "stack"],
+        &["deleted object still exists"],
+    );
     fixture.disable_fault();
     eventually("the object is deleted", TEST_TIMEOUT, || {
         fixture

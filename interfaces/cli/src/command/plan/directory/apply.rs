@@ -77,7 +77,8 @@ pub(in crate::command::plan) async fn apply_saved(
     let (mut request, plan) = saved.configuration();
     if plan.record.is_empty() {
         return Err(Failure::with_hint(
-            "the plan was saved with the planner role, so it can be applied only through a review",
+            "the plan was saved by a user with the planner role, so an operator must approve it \
+             in a review before it can be applied",
             format!("run: anneal review request {}", path.display()),
         ));
     }
@@ -117,7 +118,8 @@ pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) ->
     };
     Err(Failure::with_hint(
         format!(
-            "the stack does not exist yet, and would duplicate any objects of {state}; nothing was changed"
+            "the stack does not exist yet, so applying would duplicate any objects that are \
+             already recorded in {state}; nothing was changed"
         ),
         "to import the objects, pass --import-state FILE, with a file from `terraform state pull` or \
          `anneal stack export --tfstate`\n  to create new objects instead, pass --start-empty",
@@ -127,7 +129,9 @@ pub(in crate::command::plan) fn refuse_duplicates(unused_state: Option<&str>) ->
 fn no_stack(change: &Change) -> Failure {
     let mut hint = "check --stack, --endpoints and the selected workspace".to_owned();
     if let Some(state) = change.unused_state() {
-        hint.push_str(&format!("; Anneal does not manage the objects of {state}"));
+        hint.push_str(&format!(
+            "; Anneal does not manage the objects recorded in {state}"
+        ));
     }
     let stack = change.request.stack();
     Failure::with_hint(
@@ -223,8 +227,9 @@ impl<'a> Applier<'a> {
             rounds += 1;
             if !applied.summary.has_changes || rounds > MAX_DEFERRED_ROUNDS {
                 let blocks = applied.summary.deferred.join(", ");
-                let hint = "make their `count`, `for_each` or provider configuration depend only \
-                            on values that are known after an apply";
+                let hint = "these blocks cannot be planned because their `count`, `for_each` or \
+                    provider configuration is still unknown after the other resources were \
+                    applied; replace the unknown values with variables or constants";
                 return Err(Failure::with_hint(
                     format!("still deferred: {blocks}"),
                     hint,
@@ -237,7 +242,8 @@ impl<'a> Applier<'a> {
             self.review_deferred(&request, &plan).await?;
             if let Submitted::Stale(_) = self.submit(&request, &plan).await? {
                 return Err(incomplete(
-                    "the stack changed before the deferred blocks were applied",
+                    "the remaining (deferred) changes were not applied, because the stack was \
+                     modified after they were planned",
                 ));
             }
             applied = plan;
@@ -260,11 +266,12 @@ impl<'a> Applier<'a> {
         {
             self.show(plan)?;
             return Err(incomplete(
-                "the plan of the deferred blocks changes existing objects, which --yes does not cover",
+                "--yes does not approve the remaining changes, because they were not in the \
+                 first plan and would update, replace or delete existing objects",
             ));
         }
         let reviewed = self.review(request, plan).await;
-        reviewed.map_err(|_| incomplete("the deferred blocks were not applied"))
+        reviewed.map_err(|_| incomplete("the remaining (deferred) changes were not applied"))
     }
 
     /// Shows `plan`, and asks for confirmation unless the plan changes nothing.

@@ -64,7 +64,8 @@ impl Plan {
     /// Requests a review of the plan for the directory `path`. Returns whether the plan has changes.
     pub(super) async fn review_directory(self, ctx: &CliContext, path: &Path) -> Outcome<bool> {
         if !ctx.has_endpoints() || ctx.output_choice() == OutputChoice::TerraformJson {
-            let problem = "--request-review needs --endpoints, and cannot print terraform-json";
+            let problem = "--request-review needs --endpoints, and cannot be combined with -o \
+                           terraform-json";
             return Err(Failure::Usage(problem.into()));
         }
         let mut change = Change::load(ctx, path, &self.change, &self.configuration)?;

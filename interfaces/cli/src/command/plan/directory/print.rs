@@ -12,8 +12,9 @@ use crate::output::{self, Out};
 /// passed to the terminal.
 const STYLES: [&str; 7] = ["0", "1", "2", "31", "32", "33", "36"];
 
-const UNUSED_STATE: &str = "Existing objects appear as new, and no deletions are shown. To plan \
-                            against that state, pass --import-state FILE.";
+const UNUSED_STATE: &str = "The plan therefore proposes to create objects that Terraform already \
+    manages, and shows no deletions. To plan against the Terraform state, pass --import-state \
+    FILE.";
 
 /// Prints the result of `anneal plan`.
 pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {

@@ -71,8 +71,9 @@ impl MemberNumbers {
             self.next += 1;
         }
         if !allows_gaps && self.has_gaps() {
-            let message = "the unhealthy members cannot be removed first at the cluster's \
-                           feature level; run `anneal cluster upgrade`, then try again";
+            let message = "shrinking this group would remove its unhealthy members first, which \
+                           requires a cluster upgrade; run `anneal cluster upgrade`, then try \
+                           again";
             return Err(("", message.into()));
         }
         Ok(())

@@ -104,13 +104,13 @@ fn rolling_updates(group: Group, update_policy: &Json) -> GroupResult<Json> {
         Group::Instance => "RollingUpdate",
         _ => "AutoScalingRollingUpdate",
     };
-    let unknown = |key: &str, expected: &str| {
-        let message = format!("unknown key {key:?}; expected {expected}");
+    let unknown = |key: &str, hint: &str| {
+        let message = format!("unknown key {key:?}; {hint}");
         Err((POLICY, message.into()))
     };
     let mut keys = update_policy.as_object().into_iter().flat_map(Map::keys);
     if let Some(key) = keys.find(|key| *key != expected) {
-        return unknown(key, expected);
+        return unknown(key, &format!("expected {expected}"));
     }
     let mut updates = json!({});
     for (key, value) in update_policy[expected].as_object().into_iter().flatten() {
@@ -122,7 +122,12 @@ fn rolling_updates(group: Group, update_policy: &Json) -> GroupResult<Json> {
                 let seconds = value.as_str().and_then(duration_seconds);
                 updates["pause_time"] = seconds.ok_or((POLICY, message.into()))?.into();
             }
-            _ => return unknown(key, "one of MaxBatchSize, MinInstancesInService, PauseTime"),
+            _ => {
+                return unknown(
+                    key,
+                    "expected one of MaxBatchSize, MinInstancesInService, PauseTime",
+                );
+            }
         }
     }
     Ok(updates)

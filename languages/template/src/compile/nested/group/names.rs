@@ -60,8 +60,8 @@ pub(super) fn assign(
     let has_names = before.state.is_some_and(|state| state.get(NAMES).is_some());
     let allows_names = before.deployed.map(|stack| stack.allows_names());
     if has_names && allows_names == Some(false) {
-        let message = "the members cannot keep their names at the cluster's feature level; run \
-                       `anneal cluster upgrade`, then try again";
+        let message = "the group's members have custom names, and support for custom names \
+                       requires a cluster upgrade; run `anneal cluster upgrade`, then try again";
         return Err(("", message.into()));
     }
     let allows_names = allows_names == Some(true);

@@ -90,11 +90,14 @@ pub(super) fn apply(
     removals.choose_members(count, &unmatched);
     for entry in &unmatched {
         let effect = match removals.removed.contains(entry) {
-            true => "no new member gets this name",
-            false => "list a member's name or its value in `refs_map`",
+            true => "this name will not be given to new group members",
+            false => {
+                "identify the member to remove by its name or by its value in the group's \
+                 `refs_map` attribute"
+            }
         };
         removals.warnings.push(format!(
-            "{} matches no member of {} and removes nothing; {effect}",
+            "{} matches no member of {}, so no group member is removed; {effect}",
             label(entry),
             before.path
         ));
@@ -121,8 +124,9 @@ impl Removals {
         };
         if references.listed.contains(entry) && !self.removed.contains(member) {
             self.warnings.push(format!(
-                "{label} matches member {member}, but is ignored because it matched no member \
-                 when it was first listed; list \"{member}\" to remove the member"
+                "{label} does not remove member {member}, because `removal_policies` entries are \
+                 matched only when they are first added; to remove that member, add \"{member}\" \
+                 to `resource_list`"
             ));
         } else {
             self.remove_by_reference(entry, member);
@@ -181,7 +185,7 @@ fn entries(
             warnings.push("keys other than `resource_list` are ignored".to_owned());
         }
         if listed.contains(&Json::Null) {
-            warnings.push("a null entry of `resource_list` removes nothing".to_owned());
+            warnings.push("a null entry in `resource_list` is ignored".to_owned());
         }
         entries.extend(listed.iter().filter_map(reference_text));
     }

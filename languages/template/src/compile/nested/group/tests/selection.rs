@@ -207,7 +207,7 @@ fn reference_that_was_already_listed_removes_nothing() {
     let state = resource_group(2);
     let unchanged = stack.remove(2, &["ref-0"], "append", Some(&state));
     assert_eq!(unchanged.state, state);
-    assert!(unchanged.warnings[0].contains("list \"0\" to remove"));
+    assert!(unchanged.warnings[0].contains("to remove that member, add \"0\""));
     let by_name = stack.remove(2, &["ref-0", "0"], "append", Some(&state));
     assert_eq!((&*names(&by_name), by_name.warnings.len()), ("1 2", 0));
 }
