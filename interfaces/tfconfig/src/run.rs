@@ -180,7 +180,7 @@ fn run_and_report(invocation: &Invocation, task: &Task) -> Status {
 fn note_step_limit() {
     if let Some(Exhausted::Steps(limit)) = budget::exhausted() {
         report::note(&format!(
-            "note: the limit is {limit} steps; --max-template-steps raises it"
+            "note: evaluation is limited to {limit} steps; raise the limit with --max-template-steps"
         ));
     }
 }

@@ -208,9 +208,8 @@ class Cluster:
                 if (is_broken and compiles) or "anneal-leader-lost" in _trailers(error):
                     self._statuses.clear()
                     raise _MemberLostError(
-                        f"a member was lost while it compiled this submission ({error.details()}). The submission may have crashed the "
-                        "member, so it was not sent to another one. Check that member's log, and submit again if the failure had "
-                        "another cause"
+                        f"a member stopped responding while compiling this submission ({error.details()}). The submission may have "
+                        "crashed the member, and was not sent to another member. Check the failed member's log before you submit again"
                     ) from error
                 raise
 
