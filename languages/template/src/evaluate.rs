@@ -13,9 +13,9 @@ use crate::function::{self, Function};
 /// Runs an evaluation and charges its work to the budget.
 fn metered<T>(job: impl FnOnce() -> Result<T, EvaluateError>) -> Result<T, EvaluateError> {
     budget::metered(&Limits::default(), || {
-        // A preview evaluates every resource of a stack under one work budget, so each resource
-        // must extend the budget. Extend it only at depth 1. Deeper evaluations are started by a
-        // `Lookup`, and count towards the outer resource.
+        // A preview evaluates all resources of a stack under a single work budget. Raise the budget
+        // for each resource, so that the limit grows with the stack. Nested evaluations (depth
+        // above 1) are started by a `Lookup`, and use the outer resource's allowance.
         if budget::depth() == 1 {
             budget::credit_resource();
         }
@@ -138,8 +138,9 @@ impl<'a> Evaluation<'a> {
             Value::Map(entries) => self.entries(entries).map(Value::Map),
             Value::Sensitive(inner) => Ok(self.value(*inner)?.marked(true)),
             Value::Call(call) => {
-                // Restore the path after evaluating the arguments, so that errors point to the call
-                // itself. A path into the compiled arguments would not match the user's source.
+                // `self.path` is the location that errors report. Restore it after evaluating the
+                // arguments, so that errors point to the call itself. A location inside the
+                // compiled arguments would not match the user's source.
                 let length = self.path.len();
                 let arguments = self.value(call.arguments)?;
                 self.path.truncate(length);

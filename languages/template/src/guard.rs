@@ -39,7 +39,10 @@ impl Guards {
     }
 
     /// Parses `entry` if its key is `hooks` or `restricted_actions`. Returns `false` for any other
-    /// key. For the same pattern, a later environment overrides an earlier one.
+    /// key.
+    ///
+    /// `resource` is a resource name pattern. If several environments configure the same pattern,
+    /// the last environment wins.
     pub(crate) fn merge_entry(
         &mut self,
         resource: &str,

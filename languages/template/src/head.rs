@@ -118,8 +118,9 @@ fn version_date(value: NodeRef<'_>, reporter: &mut Reporter<'_>) -> Option<&'sta
     up_to.rfind(|known| known.starts_with(|c: char| c.is_ascii_digit()))
 }
 
-/// Serializes all template sections except `resources` as normalized JSON. `written` lists the
-/// nodes that need special serialization; see [`write_json`]. If `outputs` is set, that JSON
+/// Serializes all template sections except `resources` as normalized JSON.
+///
+/// The `written` argument is passed on to [`write_json`]. If `outputs` is `Some`, that JSON
 /// replaces the `outputs` section.
 pub(crate) fn normal_form(root: NodeRef<'_>, written: &[u32], outputs: Option<&str>) -> String {
     let mut out = String::from("{");

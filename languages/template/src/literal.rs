@@ -148,8 +148,8 @@ impl Reporter<'_> {
         }
     }
 
-    /// Like [`Self::text`], for a description or label. Heat accepts any value there, so a list or
-    /// map is only a warning.
+    /// Like [`Self::text`], but reports a warning instead of an error for a list or map. Used for
+    /// descriptions and labels, where Heat accepts any value.
     pub(crate) fn documentation<'t>(
         &mut self,
         node: NodeRef<'t>,
@@ -195,13 +195,14 @@ pub(crate) fn is_empty(node: NodeRef<'_>) -> bool {
     }
 }
 
-/// Writes a node as JSON.
+/// Serializes a node as JSON.
 ///
-/// `written` holds the sorted indices of the nodes that need special treatment. A scalar in that
-/// list is written as its source text, such as `"0644"` instead of 420.
+/// The `written` argument is a sorted list of node indices that need special handling. A listed
+/// scalar keeps its source text, such as `"0644"` instead of 420.
 ///
-/// A list or map in `written` is the argument of `list_concat_unique`, and gets a leading null. The
-/// null selects the function's current behaviour, as opposed to that of early releases.
+/// A listed collection holds the arguments of `list_concat_unique`, and is serialized with an extra
+/// null in front. The null is a flag that means "keep the first occurrence of a duplicate". Early
+/// releases kept the last.
 pub(crate) fn write_json(node: NodeRef<'_>, written: &[u32], out: &mut String) {
     let is_written = || written.binary_search(&node.index()).is_ok();
     match node.kind() {

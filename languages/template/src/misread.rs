@@ -12,7 +12,8 @@ use crate::tree::{NodeKind, NodeRef};
 pub(crate) enum ExpectedType {
     /// A string is expected.
     Text,
-    /// Any type is accepted, so `yes` and most numbers are probably intentional.
+    /// Any type is accepted. A user who writes `yes` or `0x1F` here probably does want a boolean or
+    /// a number, so neither causes a warning.
     Anything,
     /// A number is expected.
     Number,
@@ -27,8 +28,8 @@ pub(crate) struct Misread {
     written: String,
     /// A description of the YAML value, for messages.
     read_as: String,
-    /// The most lenient expected type for which this scalar causes a warning. `Text` warns only
-    /// where a string is expected, whereas `Anything` warns everywhere.
+    /// Determines where this scalar causes a warning. `Text` warns only where a string is expected.
+    /// `Anything` also warns where any type is accepted. `Number` warns in all three cases.
     surprises: ExpectedType,
 }
 
@@ -122,8 +123,8 @@ impl Misread {
         Some(rest)
     }
 
-    /// Returns whether YAML's interpretation of this unquoted scalar is probably a mistake, given
-    /// the `expected` type. An example is `0644`, which becomes 420, where a string is expected.
+    /// Returns whether YAML probably parsed this scalar differently than the user intended. For
+    /// example, if a string is `expected`, the user did not mean `0644` to become 420.
     pub(crate) fn surprises(&self, expected: ExpectedType) -> bool {
         self.surprises >= expected
     }
@@ -136,7 +137,7 @@ impl Misread {
     pub(crate) const HIDDEN_MESSAGE: &str =
         "YAML does not read this unquoted value as literal text; quote it to use it as a string";
 
-    /// Describes the source text and its YAML value.
+    /// Describes how YAML parsed the scalar, in the form "`yes` is read as the boolean true".
     pub(crate) fn describe(&self) -> String {
         format!("{} is read as {}", self.written, self.read_as)
     }

@@ -44,7 +44,7 @@ impl TemplateRenderer {
         })
     }
 
-    /// Writes the next resource, given the source of its fragment
+    /// Writes the next resource. `fragment` is the resource's stored source text
     /// ([`Fragment::text`](crate::Fragment)).
     ///
     /// # Errors
@@ -141,7 +141,8 @@ pub fn hide_defaults(head: &str) -> Result<String, RenderError> {
     Ok(out)
 }
 
-/// Writes `providers` or a nested entry, omitting secrets. The caller has already indented the key.
+/// Recursively writes the `providers` section, omitting secrets. The caller has already indented
+/// the key of `entry`.
 fn write_without_secrets(entry: Entry<'_>, level: usize, out: &mut String) {
     let inner = entry.value.entries().filter(|_| entry.value.len() > 0);
     let Some(inner) = inner else {

@@ -37,7 +37,8 @@ pub(crate) fn is_blank(text: &str) -> bool {
     lines.all(|line| line.is_empty() || line == "---" || line.starts_with('#'))
 }
 
-/// Returns `result` with the collected warnings, or the collected problems if any is an error.
+/// Returns `result` with the collected warnings attached. If `collector` holds an error, returns
+/// the collected problems instead.
 pub(crate) fn finish<T>(
     collector: Collector,
     result: Option<T>,

@@ -1,4 +1,5 @@
-//! Finds the files of a large template without parsing the resources that cannot name a file.
+//! Finds the files that a large template references. To save time, a substring search selects the
+//! resources that are worth parsing.
 
 use anneal_definition::{Limits, Problems, SourceText};
 

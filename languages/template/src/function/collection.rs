@@ -76,9 +76,9 @@ pub(super) fn list_concat(
     limits: &Limits,
 ) -> Result<Value, String> {
     let (lists, all_secret) = items(arguments)?;
-    // The compiler inserts a leading null to request that the first of several duplicates is kept.
-    // Definitions stored by early releases have no such null, and must still keep the last
-    // duplicate.
+    // Early releases kept the last occurrence of a duplicate, and the definitions that they stored
+    // must not change meaning. The compiler now prepends a null to the argument list, as a flag
+    // that means "keep the first occurrence".
     let keep_last = lists.first() != Some(&Value::Null);
     let mut joined: Vec<Value> = Vec::new();
     for list in lists {

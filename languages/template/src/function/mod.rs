@@ -234,8 +234,8 @@ pub(crate) fn is_removed(name: &str) -> bool {
 pub(crate) fn suggest_for_typo(name: &str) -> Option<&'static str> {
     /// Minimum name length. Shorter names produce too many false matches.
     const MIN_NAME_LEN: usize = 7;
-    /// Minimum function name length for accepting two edits. The first word must also match, so
-    /// that `cert_file` is not treated as a typo of `get_file`.
+    /// Function names of at least this length are also suggested at an edit distance of 2. The
+    /// first word must then match, so that `cert_file` is not treated as a typo of `get_file`.
     const MIN_LEN_FOR_TWO_EDITS: usize = 9;
     /// Maximum name length. All function names are much shorter.
     const MAX_NAME_LEN: usize = 32;
@@ -326,8 +326,8 @@ pub(crate) fn charge_result(bytes: usize, gathered: usize) -> ChargeResult {
 /// Rejects a function result that is nested too deeply. Functions can nest values, and every
 /// operation on a value is recursive.
 pub(crate) fn check_depth(result: &Value, limits: &Limits) -> Result<(), String> {
-    /// Twice the maximum depth of a definition. An intermediate result may be deeper than the
-    /// definition, because an outer function may select only part of it.
+    /// Nesting limit for a function's result. Twice the limit for a definition, because an outer
+    /// function may select only part of a deep intermediate result.
     const MAX_LEVELS: usize = 256;
     let limit = limits.nesting.max(MAX_LEVELS);
     match body::encoded_depth(result) > limit {

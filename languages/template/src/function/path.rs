@@ -48,7 +48,7 @@ pub(crate) fn failure(message: String) -> Value {
     Value::call(Function::GetParam, Value::Map(arguments))
 }
 
-/// Returns the message of a call that [`failure`] built.
+/// Returns the error message if `value` was created by [`failure`].
 pub(crate) fn failure_message(value: &Value) -> Option<&str> {
     let Value::Call(call) = value else {
         return None;
@@ -108,8 +108,8 @@ fn index(component: &Value, length: usize) -> Option<usize> {
 
 /// Wraps an unresolved value in a call that coerces it to `kind` once the value is known.
 pub(crate) fn defer_coercion(value: Value, kind: ParameterKind) -> Value {
-    // A string parameter needs no conversion call, because the value is converted to a string
-    // anyway when a property uses it.
+    // Leave the value of a string parameter unwrapped. The value is converted to a string anyway
+    // when a property uses it.
     let Some((type_name, _)) = KINDS
         .iter()
         .find(|(_, known)| *known == kind && kind != ParameterKind::String)

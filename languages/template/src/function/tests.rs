@@ -152,8 +152,9 @@ fn list_functions_use_python_equality() {
         eval("list_concat_unique", json!([null, [1, 2], [1]])).unwrap(),
         json!([1, 2])
     );
-    // Calls stored by early releases have no leading null. Those calls must still keep the last of
-    // several duplicates, instead of the first.
+    // A null as the first argument, as above, means "keep the first occurrence of a duplicate".
+    // Early releases stored calls without that flag, and such calls must still keep the last
+    // occurrence.
     assert_eq!(
         eval("list_concat_unique", json!([[1, 2], [1]])).unwrap(),
         json!([2, 1])

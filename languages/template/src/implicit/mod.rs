@@ -24,13 +24,14 @@ const DEPENDENCY_BYTES: usize = 64;
 /// The implicit dependency rules of a set of resource types.
 #[derive(Debug, Default)]
 pub(crate) struct ImplicitRules {
-    /// The dependent side of each implicit dependency rule, keyed by the type of the resource that
-    /// must wait. Each entry is `(property to read, id)`. The property's value is compared with
-    /// that of the entry in `first` with the same id.
+    /// The properties to compare on resources that must wait, by resource type.
+    ///
+    /// A rule such as "a port waits for the subnets of its network" is stored in two halves. The
+    /// port's network property is stored here, and the subnet's network property in `first`. Each
+    /// half is a `(property, id)` pair, and matching halves share an id.
     after: BTreeMap<String, Vec<(PropertySelector, usize)>>,
-    /// The dependency side of each implicit dependency rule, keyed by the type of the resource that
-    /// must come first. Each entry is `(property to read, id)`. The id links the entry to its
-    /// counterparts in `after`.
+    /// The properties to compare on resources that must be created first, by resource type. See
+    /// `after` for an example.
     first: BTreeMap<String, Vec<(PropertySelector, usize)>>,
 }
 
@@ -65,7 +66,7 @@ pub(crate) struct LimitExceeded {
 }
 
 impl ImplicitRules {
-    /// Collects the rules of `types`.
+    /// Collects the implicit dependency rules that the schemas in `types` declare.
     pub(crate) fn of<'x>(types: impl IntoIterator<Item = (&'x str, &'x TypeSchema)>) -> Self {
         let mut rules = Self::default();
         let mut numbers = BTreeMap::new();
@@ -91,7 +92,7 @@ impl ImplicitRules {
         Self::of(types.filter_map(|name| Some((name, catalog.resource_type(name)?))))
     }
 
-    /// Returns whether no type has a rule.
+    /// Returns `true` if there are no rules.
     pub(crate) fn is_empty(&self) -> bool {
         self.after.is_empty()
     }
@@ -106,9 +107,8 @@ impl ImplicitRules {
         self.first.contains_key(type_name)
     }
 
-    /// Returns the length, in resources, of the longest property path on the dependency side of any
-    /// rule. The path `a.b` stays in one resource, whereas `a>b` follows a reference and covers
-    /// two.
+    /// Returns the maximum number of resources that a property path in `first` visits. For example,
+    /// `a.b` visits a single resource, whereas `a>b` follows the reference in `a` and visits two.
     pub(crate) fn max_hops(&self) -> usize {
         let selectors = self.first.values().flatten();
         selectors
@@ -117,8 +117,8 @@ impl ImplicitRules {
             .unwrap_or(0)
     }
 
-    /// Returns the property values by which implicit dependency rules match `resource` to the
-    /// resources that it must wait for.
+    /// Returns the values used to look up the implicit dependencies of `resource`. For example, a
+    /// port waits for the subnets of its network, so the result contains the port's network.
     pub(crate) fn compared_values(
         &self,
         resource: Resource<'_>,
@@ -130,9 +130,9 @@ impl ImplicitRules {
             .collect()
     }
 
-    /// Returns the property values by which other resources can come to depend implicitly on
-    /// `resource`, as a set per rule. A resource depends on `resource` if its own property for that
-    /// rule has one of these values.
+    /// Returns the values that another resource must match to depend implicitly on `resource`, with
+    /// a separate set for each rule. For example, a subnet yields its network, because ports on
+    /// that network wait for the subnet.
     pub(crate) fn offered_values(
         &self,
         resource: Resource<'_>,

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use anneal_definition::body;
 use serde_json::Value as Json;
 
-/// Maximum size of a compared value, in bytes. Ids, names and resource references are shorter.
+/// Maximum size in bytes of a property value that a rule can match on. Ids, names and resource
+/// references are all shorter.
 const MAX_VALUE_BYTES: usize = 4096;
 /// Parsing this many bytes of a resource body counts as one step of work, about the cost of looking
 /// up a resource.

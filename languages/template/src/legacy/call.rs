@@ -9,8 +9,11 @@ use crate::tree::{Entry, NodeKind, NodeRef};
 const REGION: &str = "ap-southeast-1";
 
 impl<'t> Translator<'t> {
-    /// Emits the HOT equivalent of `call` in place of its enclosing map. Returns `false` without
-    /// emitting anything if the entry is not a translatable call or its arguments are malformed.
+    /// Translates a function call such as `{"Fn::Join": args}` to HOT. `call` is the map's entry,
+    /// and the output replaces the whole map.
+    ///
+    /// Returns `false` and emits nothing if the function cannot be translated or its arguments are
+    /// malformed.
     pub(super) fn call(&mut self, call: Entry<'t>) -> bool {
         let arguments = call.value;
         match call.name() {

@@ -49,8 +49,8 @@ impl ParameterKind {
         }
     }
 
-    /// Returns the kind of YAML scalar that this type expects, or `None` if every spelling is
-    /// acceptable.
+    /// Returns the type to assume when warning about unquoted scalars such as `0644`, or `None` if
+    /// parameters of this type never cause such warnings.
     fn expected_scalar(self) -> Option<ExpectedType> {
         match self {
             Self::String | Self::CommaDelimitedList => Some(ExpectedType::Text),

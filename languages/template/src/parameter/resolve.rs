@@ -26,7 +26,7 @@ pub(crate) struct SuppliedValue {
     /// Source position, or `None` if the value did not come from a document (e.g. it was passed
     /// with `-p`).
     pub(crate) position: Option<Position>,
-    /// Scalars in the value that YAML interprets differently from how they are written.
+    /// Unquoted scalars in the value that YAML may have parsed unexpectedly, such as `0644` (420).
     pub(crate) misread: Vec<Misread>,
 }
 
@@ -51,7 +51,7 @@ pub(crate) struct Parameters {
     values: BTreeMap<String, Option<ParameterValue>>,
     /// Custom constraints that the caller still has to check.
     custom_checks: Vec<CustomCheck>,
-    /// Scalars that YAML interprets differently from how they are written, by parameter name.
+    /// Unquoted scalars that YAML may have parsed unexpectedly, such as `0644`, by parameter name.
     misread: BTreeMap<String, Vec<Misread>>,
     /// Values that depend on unresolved resources. Only nested templates receive such values.
     expressions: BTreeMap<String, Value>,
@@ -284,8 +284,8 @@ impl<'g> SelectedValue<'g> {
     }
 
     /// Warns about parts of a parameter value that are probably not parsed as intended, such as an
-    /// unquoted `0644`. Skips the scalars in the template's own default, which were checked with
-    /// the parameter's declaration.
+    /// unquoted `0644`. Does not repeat the scalar warnings for a parameter's `default`, which was
+    /// already checked as part of the declaration.
     fn warn(&self, declaration: &Declaration, collector: &mut Collector) {
         let unreported: &[Misread] = if self.is_template_default {
             &[]
@@ -389,9 +389,9 @@ fn resolve_one(
     }
     is_valid.then(|| ParameterValue {
         value: match (declaration.kind, &value) {
-            // The next update parses a stored string as JSON again. Storing a decoded string would
-            // thus decode it twice. If the value decodes to a string or null, store the original
-            // input instead.
+            // If a `json` parameter decodes to a string or null, store the undecoded input. The
+            // next update parses every stored string as JSON, so an already decoded string would be
+            // decoded a second time.
             (ParameterKind::Json, Value::Text(_) | Value::Null) => json.clone(),
             _ => value.to_json(),
         },

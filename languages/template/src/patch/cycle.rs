@@ -1,6 +1,8 @@
-//! Detects dependency cycles that a patch creates together with stored resources. Only new edges
-//! are checked. The search runs from both ends of an edge, so its cost is bounded by the side that
-//! reaches fewer resources.
+//! Detects whether a patch would create a dependency cycle, including cycles through resources that
+//! the patch does not change.
+//!
+//! Only new edges are checked. The search runs from both ends of an edge, so its cost is bounded by
+//! the side that reaches fewer resources.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -10,7 +12,7 @@ use anneal_definition::{CompiledResource, Position, StackView};
 
 use crate::tree::NodeRef;
 
-/// Reports the first cycle created by a new dependency of the compiled resources.
+/// Checks each dependency that the patch adds, and reports the first cycle found.
 pub(super) fn find(
     resources: &[CompiledResource],
     removed: &BTreeMap<&str, NodeRef<'_>>,

@@ -20,7 +20,7 @@ const SECTIONS: &[&str] = &["resources", "remove", "moved", "parameters", "outpu
 /// A parsed patch document.
 #[derive(Default)]
 pub(super) struct PatchDocument<'t> {
-    /// Resources to set.
+    /// Resources to add or redefine.
     pub(super) resources: Vec<Entry<'t>>,
     /// Resources to remove, each with the node that requests the removal.
     pub(super) removed: BTreeMap<&'t str, NodeRef<'t>>,

@@ -13,8 +13,8 @@ use super::cycle::Edges;
 use crate::implicit::{Bodies, LimitExceeded, Resource, add_dependencies};
 use crate::tree::NodeRef;
 
-/// A patch finds implicit dependencies by examining the other users of each resource that it
-/// references. This is the maximum number of such users per referenced resource.
+/// Maximum number of dependents to examine per referenced resource. For example, when a patch adds
+/// a port, at most this many dependents of the port's network are searched for subnets.
 const MAX_CANDIDATES: usize = 1_000;
 
 /// Adds implicit dependencies to the compiled resources, skipping those that already exist or would
@@ -81,9 +81,9 @@ fn find(
     let limit = stack.scope.limits.implicit_dependencies;
     let pairs = rules.pairs(after(), all().chain(stored), &bodies, limit);
     let pairs = pairs.map_err(|exceeded| LimitExceeded {
-        // The limit may have been hit at a stored resource, whose index is past the end of
-        // `resources`. Such a resource has no source position in the patch, so report the error at
-        // the last compiled resource.
+        // An index past the end of `resources` denotes an existing resource that is not part of the
+        // patch. Such a resource has no source position, so report the error at the last compiled
+        // resource instead.
         resource: exceeded.resource.min(resources.len() - 1),
         ..exceeded
     })?;
@@ -116,9 +116,8 @@ impl<'x> Candidates<'x> {
     /// Collects the stored resources that could be implicit dependencies of the resources in
     /// `after`, without scanning the whole stack.
     ///
-    /// The candidates are each resource's existing dependencies, plus the other users of the
-    /// resources that it references. For example, a port's candidates include the subnets that
-    /// reference the port's network.
+    /// A resource's candidates are its existing dependencies, plus the resources that share a
+    /// reference with it. For example, a port and a subnet may both reference the same network.
     fn of<'r>(
         stack: &'x PatchedStack<'x>,
         after: impl Iterator<Item = Resource<'r>>,
@@ -146,9 +145,8 @@ impl<'x> Candidates<'x> {
         candidates
     }
 
-    /// Adds the resources that depend on `name`, directly or indirectly, to the candidates for
-    /// implicit dependencies. No rule follows more than `max_hops` references, so the search stops
-    /// at that depth. Adds at most [`MAX_CANDIDATES`] resources.
+    /// Adds up to [`MAX_CANDIDATES`] direct and indirect dependents of `name` to the set. The
+    /// search stops at depth `max_hops`, because no implicit dependency rule reaches further.
     fn add_users(&mut self, name: String) {
         let mut left = MAX_CANDIDATES;
         let mut last = vec![name];

@@ -56,8 +56,8 @@ impl AffectedResources {
                 );
             }
         }
-        // Other resources may depend implicitly on a removed resource, if its type allows that.
-        // Recompile its dependents, so that those dependencies are dropped.
+        // If an implicit dependency rule targets the type of a removed resource, recompile that
+        // resource's dependents. Recompiling drops their implicit dependencies on the resource.
         let is_implicit_target = |name: &&&str| {
             let removed = stack.input.view.type_of(name);
             removed.is_some_and(|type_name| stack.rules.can_be_dependency(&type_name))

@@ -677,9 +677,9 @@ outputs: { o: { value: { list_concat_unique: [[b, a], [b]] } } }
     let second = compile_ok(&stored, &[]);
     assert_eq!(second.resources, first.resources);
     assert_eq!(second.outputs, first.outputs);
-    // The compiler now stores a leading null in the arguments of `list_concat_unique`, which means
-    // "keep the first duplicate". A definition stored by an early release has no null, and must
-    // still keep the last duplicate.
+    // The compiler prepends a null to the arguments of `list_concat_unique`, as a flag that means
+    // "keep the first occurrence of a duplicate". Definitions stored by early releases lack the
+    // flag, and must still keep the last occurrence.
     assert!(
         first.resources[0]
             .fragment

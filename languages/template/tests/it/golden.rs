@@ -198,8 +198,8 @@ fn check_round_trip(name: &str, first: &Compiled) {
     let mut first = first.clone();
     first.warnings.clear();
     second.warnings.clear();
-    // Ignore `written`, which holds the original source of a legacy template. `second` never has
-    // that source, because rendering always produces HOT.
+    // `written` holds the original source of a legacy template. Exclude the field from the
+    // comparison: rendering always produces HOT, so the recompiled template lacks that source.
     first.head.written.clear();
     assert_eq!(first, second, "{name}:\n{text}");
 }

@@ -11,7 +11,8 @@ use anneal_template::{
     evaluate_output, render_template,
 };
 
-/// The smallest stack that callers are expected to have. Engines run on Tokio's blocking threads.
+/// The smallest thread stack that the compiler must work with. In production, the compiler runs on
+/// Tokio's blocking threads.
 const STACK_BYTES: usize = 1 << 20;
 
 /// The default stack size of a spawned thread.

@@ -1,5 +1,5 @@
-//! Property tests that random and corrupted input never causes a panic. Set `PROPTEST_CASES=100000`
-//! for a longer run.
+//! Checks with `proptest` that random or corrupted input never causes a panic. Set
+//! `PROPTEST_CASES=100000` for a longer run.
 
 use std::collections::BTreeMap;
 

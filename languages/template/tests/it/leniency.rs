@@ -65,13 +65,13 @@ fn compile_nested(
     })
 }
 
-/// Returns the value or the error of the first output. Every attribute is `"a"`.
+/// Evaluates the first output, with every `get_attr` lookup stubbed to return `"a"`.
 fn first_output(compiled: &Compiled) -> Result<Json, String> {
     let evaluated = evaluate_output(&compiled.outputs[0].body, &Attributes(json!("a")));
     evaluated.map(|it| it.value).map_err(|it| it.to_string())
 }
 
-/// Returns the properties of a resource. Every attribute is null.
+/// Evaluates a resource's properties, with every `get_attr` lookup stubbed to return null.
 fn properties(compiled: &Compiled, resource: &str) -> Json {
     let found = compiled.resources.iter().find(|it| it.name == resource);
     let definition = found.and_then(|it| it.definition.as_ref()).unwrap();
@@ -79,7 +79,8 @@ fn properties(compiled: &Compiled, resource: &str) -> Json {
     Json::Object(evaluated.unwrap().properties)
 }
 
-/// Asserts that a warning contains `expected`, or that there are no warnings if it is empty.
+/// Asserts that a warning contains `expected`. If `expected` is empty, asserts that there are no
+/// warnings.
 fn assert_warns(compiled: &Compiled, expected: &str) {
     let warnings: Vec<String> = compiled.warnings.iter().map(ToString::to_string).collect();
     match expected {
@@ -465,8 +466,7 @@ fn placeholder_ignores_properties_with_an_unknown_parameter() {
         assert_eq!(properties(&compiled, "r"), json!({"b": 1}));
         assert_warns(&compiled, "OS::Heat::None ignores the property");
     }
-    // In contrast, these values must be errors even for `OS::Heat::None`, because Heat rejects
-    // them.
+    // Heat rejects these values even for `OS::Heat::None`, so they must be errors, not warnings.
     for value in [
         "{get_resource: zz}",
         "{get_attr: [zz, a]}",

@@ -138,8 +138,8 @@ impl<'l> Evaluator<'l> {
         }
     }
 
-    /// Charges the memory needed to format all of `items` as text. Items may share their content,
-    /// but each is written out in full.
+    /// Counts the memory needed to format `items` as text against the memory limit. Data that
+    /// several items share is counted each time, because the text repeats that data.
     pub(super) fn allocate_text_of(&mut self, items: &[Item]) -> YaqlResult<()> {
         let size: usize = items.iter().map(|item| item.extent().size).sum();
         self.allocate(size.saturating_mul(BYTES_PER_SIZE_UNIT))
@@ -227,8 +227,8 @@ impl<'l> Evaluator<'l> {
     pub(super) fn canonical_key(&mut self, item: &Item) -> YaqlResult<String> {
         self.spend(item.extent().size)?;
         let identity = item.canonical_key();
-        // Callers keep these keys in a set, so count long keys against the memory budget. Short
-        // keys need no accounting, because the step limit bounds their number.
+        // Callers retain the returned key, so count a long key against the memory limit. Short keys
+        // cannot add up to much: each key costs a step, and the number of steps is limited.
         if identity.len() > BYTES_PER_SIZE_UNIT {
             self.allocate(identity.len())?;
         }

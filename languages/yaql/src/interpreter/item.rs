@@ -72,7 +72,7 @@ pub(super) struct Extent {
     pub(super) size: usize,
 }
 
-/// Number of string bytes that count as one value in an [`Extent`].
+/// Number of string bytes per unit of size in an [`Extent`].
 pub(super) const BYTES_PER_SIZE_UNIT: usize = 64;
 
 impl Map {
@@ -106,8 +106,8 @@ impl Item {
         }
     }
 
-    /// Converts a template value to a YAQL value. Map keys are sorted, because stored values do not
-    /// preserve any other order.
+    /// Converts a template value to a YAQL value. Map keys are sorted, because their original order
+    /// is lost when a value is stored.
     pub(super) fn from_value(value: &Value, evaluator: &mut Evaluator<'_>) -> YaqlResult<Self> {
         Ok(match value {
             Value::Null | Value::Call(_) | Value::Unknown => Self::Null,
@@ -168,8 +168,8 @@ impl Item {
         })
     }
 
-    /// Returns the item's truth value. Null, `false`, zero and empty values are false, except that
-    /// a sequence is always true.
+    /// Returns the item's truth value. Null, `false`, zero, and empty strings, lists, sets and maps
+    /// are false. A `Shape::Sequence` is true even when empty.
     pub(super) fn is_truthy(&self) -> bool {
         match self {
             Self::Null => false,

@@ -24,7 +24,8 @@ pub fn check(expression: &str) -> Result<(), String> {
         .map_err(|failure| failure.into_message(expression))
 }
 
-/// Returns whether `expression` is syntactically valid, whichever functions it calls.
+/// Returns whether `expression` is syntactically valid. Does not check that the called functions
+/// exist.
 pub fn is_well_formed(expression: &str) -> bool {
     budget::spend(expression.len()).is_ok() && parser::parse_syntax(expression).is_ok()
 }
@@ -36,7 +37,7 @@ pub fn evaluate(expression: &str, data: &Value, limits: &Limits) -> Result<Value
         let data = Item::from_value(data, &mut evaluator)?;
         let root = evaluator.map([(Item::text("data"), data)])?;
         let result = evaluator.evaluate_root(&node, root);
-        // Steps are charged whether the expression succeeds or not.
+        // Deduct the work done from the thread's budget, even if the evaluation failed.
         evaluator.flush_charges()?;
         let result = result?;
         evaluator.allocate(result.extent().size * (size_of::<Value>() + BYTES_PER_SIZE_UNIT))?;

@@ -81,8 +81,8 @@ pub struct AuthPolicy {
     pub trust_local_users: bool,
     /// Grants full access to every client that can reach the port.
     pub trust_everyone: bool,
-    /// Grants administrator and cluster member access to any CA-signed certificate that lists no
-    /// roles.
+    /// If `true`, a CA-signed certificate that lists no roles is trusted as both an administrator
+    /// and a cluster member.
     pub trust_any_certificate: bool,
 }
 
@@ -98,9 +98,8 @@ pub struct CallCredentials {
 }
 
 impl CallCredentials {
-    /// If `caller` was authenticated with OIDC, stores the OIDC user in these credentials.
-    /// [`Self::renew`] needs the user to match a renewed token with the calls that are still
-    /// running.
+    /// Records the OIDC user of `caller`, if any. When that user's token is renewed,
+    /// [`Self::renew`] uses this record to find the user's running calls.
     #[must_use]
     pub fn of(mut self, caller: &Caller) -> Self {
         if let AuthMethod::Oidc(user) = &caller.auth_method {
@@ -460,9 +459,10 @@ impl Caller {
             AuthMethod::ExternalUser(external_user) => {
                 format!("{EXTERNAL_USER} {}", external_user.identity.expires_ms)
             }
-            // Send no header for an OIDC token. Only this member sees the client renew the token,
-            // so the leader cannot tell whether the caller is still authenticated. On expiry, this
-            // member closes the client's connection, which also cancels the forwarded call.
+            // Do not ask the leader to revalidate an OIDC token. The client sends renewed tokens
+            // only to this member, so the leader would not know the current expiry time. This
+            // member enforces expiry instead, by closing the client's connection, which also
+            // cancels the forwarded call.
             AuthMethod::Oidc(_) => return None,
             AuthMethod::LocalUser(_) | AuthMethod::Anonymous => return None,
         };
@@ -473,8 +473,8 @@ impl Caller {
     /// the authenticated identity.
     pub(crate) fn annotate_author(&self, claimed: &str) -> String {
         if self.is_member {
-            // Another cluster member has forwarded this request, and has already added the original
-            // caller's identity to the name.
+            // Another cluster member forwarded this request, and has already appended the original
+            // caller's identity to `claimed`.
             return claimed.to_owned();
         }
         let identity = match &self.auth_method {
@@ -489,9 +489,9 @@ impl Caller {
             claimed => {
                 let room = AUTHOR_LIMIT.saturating_sub(identity.chars().count() + 3);
                 match claimed.char_indices().nth(room) {
-                    // The client's name is normally truncated to make room for the identity. A name
-                    // that is too long by itself must fail validation instead, so return that name
-                    // unchanged.
+                    // Truncate `claimed` so that `claimed (identity)` fits in `AUTHOR_LIMIT`.
+                    // Exception: if `claimed` alone exceeds the limit, return it unchanged, so that
+                    // validation rejects the request.
                     Some(_) if claimed.chars().count() > AUTHOR_LIMIT => claimed.to_owned(),
                     Some((end, _)) => format!("{} ({identity})", &claimed[..end]),
                     None => format!("{claimed} ({identity})"),

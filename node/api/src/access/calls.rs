@@ -158,7 +158,7 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
             ("List", InNamespace(Viewer)),
             ("Show", InNamespace(Viewer)),
             ("Approve", InNamespace(Operator)),
-            // The handler lets a caller with only the planner role reject only their own plans.
+            // The handler additionally restricts planners to rejecting their own plans.
             ("Reject", InNamespace(Planner)),
             ("Apply", InNamespace(Operator)),
         ],
@@ -188,8 +188,8 @@ pub const CALLS: &[(&str, &[(&str, RequiredAccess)])] = &[
     ),
     (
         "anneal.worker.v1.Workers",
-        // A worker implements resource types that stacks in any namespace can use. The worker can
-        // thus receive secrets from every namespace, and needs the role in all of them.
+        // Requires the operator role in all namespaces. Any stack can use a worker's resource
+        // types, so the worker can receive secrets from every namespace.
         &[("Serve", InAllNamespaces(Operator))],
     ),
     (

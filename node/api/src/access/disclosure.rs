@@ -13,7 +13,7 @@ use super::{
 };
 use crate::status::to_status;
 
-/// The secrets that a response may contain. Each level includes the previous one.
+/// The secrets that a response may contain. Each variant reveals more than the previous variant.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Disclosure {
     /// The response contains no secrets. A caller without the operator role always gets this level,
@@ -22,9 +22,8 @@ pub(crate) enum Disclosure {
     /// Reveals the secrets that resources generate, such as random strings and signal tokens. The
     /// response flags these values as sensitive, so that clients can avoid displaying them.
     Generated,
-    /// Also reveals values that are computed from hidden parameters, while the parameters
-    /// themselves stay masked. This is Heat's behaviour, which a request selects with
-    /// `hide_values_only`.
+    /// Also reveals values that are computed from hidden parameters, as Heat does. Selected by the
+    /// request flag `hide_values_only`, which means "mask only the parameter values themselves".
     Derived,
     /// Additionally reveals the values of hidden parameters (`show_secrets`).
     Full,
@@ -42,8 +41,8 @@ impl Disclosure {
     }
 }
 
-/// Authorizes a read request, and returns its message together with the disclosure level for the
-/// response.
+/// Authorizes a read request. Returns the request message and a `Disclosure` that specifies which
+/// secrets the response may contain.
 ///
 /// # Errors
 ///

@@ -3,9 +3,9 @@
 //! Tokens and certificates are compared by name, so renewing a credential does not change the
 //! identity.
 //!
-//! A token created by a namespace administrator has that administrator's identity, and so cannot
-//! act as a second approver. Only a cluster-wide administrator can create new identities. That
-//! administrator could remove the approval policy anyway.
+//! A token created by a namespace administrator counts as that administrator, and so cannot act as
+//! a second approver. A cluster-wide administrator can create new identities, but gains nothing
+//! from doing so: that role can already remove the approval policy.
 
 use anneal_statemachine::access::Role;
 use anneal_store::replica::Replica;

@@ -42,8 +42,9 @@ pub(super) fn peer_user_id(remote: SocketAddr, local: SocketAddr) -> Option<u32>
 
 /// Whether the kernel supports `sock_diag` queries.
 ///
-/// Some sandboxes, and kernels without the diagnostics module, only provide `/proc/net/tcp`. Such
-/// kernels report every socket as missing, so the probe queries a socket that is known to exist.
+/// Some sandboxes, and kernels without the diagnostics module, only provide `/proc/net/tcp` and
+/// answer every query with "not found". To detect this, open a loopback connection and check that a
+/// query finds its socket.
 static HAS_SOCK_DIAG: LazyLock<bool> = LazyLock::new(|| {
     let probe = || {
         let listener = TcpListener::bind("127.0.0.1:0")?;
@@ -152,8 +153,8 @@ fn format_proc_address(address: SocketAddr) -> String {
     format!("{}:{:04X}", words.collect::<String>(), address.port())
 }
 
-/// Formats the address in the other IP family, because the peer of a dual-stack socket can appear
-/// in either table.
+/// Formats an IPv4 address as IPv4-mapped IPv6, or the reverse. The peer of a dual-stack socket can
+/// appear in either `/proc/net/tcp` or `/proc/net/tcp6`.
 fn format_mapped_proc_address(address: SocketAddr) -> String {
     let ip = match address.ip() {
         IpAddr::V4(ip) => IpAddr::V6(ip.to_ipv6_mapped()),

@@ -42,7 +42,7 @@ pub(super) fn parse_grant(text: &str) -> Result<Grant, String> {
 }
 
 /// Converts an OIDC error to a gRPC status. An unreachable issuer yields `Unavailable`, so that the
-/// client retries. Another cluster member may have the issuer's signing key cached.
+/// client retries. The retry may succeed on a member that has cached the issuer's signing key.
 pub fn to_status(error: Error) -> Status {
     match error {
         Error::Rejected(reason) => unauthenticated(&reason),

@@ -17,8 +17,9 @@ pub(super) struct GraphBuilder {
     /// Whether each resource gets its own node.
     is_unfolded: bool,
     graph: Graph,
-    /// The paths by which resources are grouped into nodes; see `template_path`. Holds full
-    /// resource names if each resource gets its own node.
+    /// Interned template paths, such as `web/*` for the resource `web/3/server`. Resources with the
+    /// same path and type share a graph node. If `is_unfolded` is true, holds full resource names
+    /// instead.
     paths: Interner,
     types: Interner,
     /// The index of the graph node for each `(path id, type id)`. The ids come from `paths` and
@@ -50,8 +51,8 @@ impl Interner {
 
 #[derive(Clone, Debug, PartialEq)]
 pub(super) struct Node {
-    /// The resource's name. If the node groups several resources, the path of the nested template
-    /// that contains them, which is empty for the root template.
+    /// The node's label. A node for a single resource has that resource's name. A node for several
+    /// resources has the path of their nested template, or `""` for the root template.
     pub(super) name: String,
     /// Resource type, or empty if the node contains several types.
     pub(super) type_name: Text,
@@ -90,8 +91,9 @@ impl GraphBuilder {
         self.is_unfolded
     }
 
-    /// Returns the interned id of the path by which the resource `name` is grouped; see
-    /// `template_path`. If each resource gets its own node, the path is the full name.
+    /// Interns the template path of the resource `name`, such as `web/*` for `web/3/server`, and
+    /// returns its id. If `is_unfolded` is true, interns the full name instead, so that no two
+    /// resources are grouped.
     pub(super) fn path(&mut self, name: &str) -> u32 {
         if self.is_unfolded {
             return self.paths.intern(name);
@@ -111,7 +113,7 @@ impl GraphBuilder {
         self.types.intern(name)
     }
 
-    /// Adds a resource to the node for the given path id and type id.
+    /// Adds a resource to the graph. Resources with the same `path_id` and `type_id` share a node.
     pub(super) fn add_resource(&mut self, id: ResourceId, path_id: u32, type_id: u32) {
         let index = *self
             .node_index
@@ -148,9 +150,9 @@ impl GraphBuilder {
     }
 }
 
-/// Returns the path of the nested template that contains the resource `name`. Numeric segments
-/// become `*`, so that all members of a resource group share a path: `web/3/server` yields `web`
-/// and `*`.
+/// Iterates over the segments of the resource name `name`, except the last. Numeric segments become
+/// `*`, so that all members of a resource group share a path. For example, `web/3/server` yields
+/// `["web", "*"]`.
 pub(crate) fn template_path(name: &str) -> impl Iterator<Item = &str> {
     let is_number = |part: &str| part.bytes().all(|byte| byte.is_ascii_digit());
     let mut parts = name.split('/');

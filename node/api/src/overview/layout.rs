@@ -40,14 +40,15 @@ pub(super) struct StackLayout {
     compute_time: Duration,
 }
 
-/// Cache key of a layout. Equal versions imply the same graph.
+/// Identifies a version of a stack's dependency graph. The cached graph layout is valid as long as
+/// this value does not change.
 #[derive(Clone, Copy, PartialEq)]
 struct LayoutVersion {
     revision: Revision,
     resources: u64,
-    /// `Some(log index)` while a change to the stack is only partly applied, because the change
-    /// spans several log entries. Each of those entries can alter the graph, and including the
-    /// index invalidates the cached layout every time.
+    /// The current log index while a multi-entry change to the stack is being applied, otherwise
+    /// `None`. Each of those log entries can alter the graph, so each must produce a new
+    /// `LayoutVersion`.
     pending_change_index: Option<u64>,
 }
 

@@ -41,7 +41,8 @@ const LARGE_STACK_RESOURCES: u64 = 250_000;
 #[derive(Clone)]
 pub struct OverviewCache {
     entries: Arc<Mutex<HashMap<StackId, SharedCacheEntry>>>,
-    /// Minimum number of resources for which layouts are prefetched and may be served stale.
+    /// Number of resources at which a stack counts as large. The graph layout of a large stack is
+    /// computed in the background, and may be served when slightly outdated.
     large_threshold: u64,
 }
 
@@ -68,7 +69,7 @@ struct CachedOverview {
     rendered: Option<RenderedOverview>,
 }
 
-/// A rendered overview, with the timing that determines when it expires.
+/// A cached overview. The longer rendering took, the longer the overview stays cached.
 #[derive(Clone)]
 pub struct RenderedOverview {
     rendered_at: Instant,
@@ -145,10 +146,9 @@ impl CachedOverview {
             Some(layout) if !layout.is_outdated(replica) => {
                 Some(render_layout(layout, replica, index))
             }
-            // The layout is outdated, but the rate limit does not allow recomputing it yet. Render
-            // with the old layout, and label the result with that layout's log index. The old index
-            // marks the overview as stale, so a later request renders again even if nothing else
-            // changes.
+            // The layout is outdated, but was computed too recently to compute again. Reuse the
+            // layout and report its old log index. A later request then sees that the result is
+            // stale and renders again, even if nothing else changes.
             Some(layout) if layout.is_recent() => {
                 Some(render_layout(layout, replica, layout.index))
             }

@@ -1,5 +1,5 @@
-//! Counts the resources in each node by phase, and selects which unconverged resources to list by
-//! name. Performs no I/O.
+//! Counts resources by phase for each node of the overview graph, and selects which unconverged
+//! resources to list by name. Performs no I/O.
 
 use anneal_proto::v1;
 use anneal_statemachine::{

@@ -20,8 +20,8 @@ const MAX_TRANSPOSE_EDGES: usize = 400;
 /// Distance between neighbouring nodes, and between layers.
 const STEP: f64 = 1.0;
 
-/// Returns the position of each node, in steps from the top left corner. An edge points from a node
-/// to its dependency, which is placed higher.
+/// Returns the `(x, y)` position of each node in grid units, with the origin at the top left. Each
+/// edge is `(dependent, dependency)`, and the dependency is placed higher.
 pub(super) fn compute_positions(nodes: usize, edges: &[(u32, u32)]) -> Vec<(f64, f64)> {
     let mut places = vec![None; nodes];
     let edges = transitive_reduction(nodes, edges);

@@ -1,5 +1,5 @@
-//! Computes the layouts of large stacks in the background, so that the first request is as fast as
-//! later ones.
+//! Lays out the dependency graphs of large stacks in the background, so that the first overview
+//! request is as fast as later requests.
 //!
 //! A layout is computed when the member starts, and after a change that grows the stack by more
 //! than about 10%. The cost is therefore proportional to the size of the changes, and a small patch
@@ -17,13 +17,15 @@ use super::{OverviewCache, SharedCacheEntry, is_nearly_complete};
 struct PrefetchedStack {
     /// Pins the cache entry, so that overviews of other stacks cannot evict the layout.
     _entry: SharedCacheEntry,
-    /// The stack's smallest resource count since its graph layout was computed. Growth is measured
-    /// from this count, because resources added since then are missing from the layout.
+    /// Baseline for measuring growth: the lowest resource count seen since the layout was computed.
+    /// For example, a stack that shrinks from 100 to 60 and grows back to 100 has 40 resources that
+    /// the layout lacks.
     min_resources: u64,
 }
 
 impl OverviewCache {
-    /// Prefetches layouts as stacks change. Runs until the future is dropped.
+    /// Precomputes the graph layouts of large stacks as they change. Runs until the future is
+    /// dropped.
     pub async fn prefetch_layouts(self, replica: Replica) {
         let mut changes = replica.changes();
         let mut prefetched = BTreeMap::new();
@@ -49,9 +51,9 @@ impl OverviewCache {
             changed = loop {
                 match changes.recv().await {
                     Ok(changes) if changes.all => break None,
-                    // Ignore a notification that lists no stack, unless some layouts are
-                    // prefetched. A stack can shrink or be deleted without appearing in
-                    // `changes.names`, so prefetched stacks are checked on every notification.
+                    // Nothing to check. An empty `changes.names` alone would not prove that,
+                    // because a stack in `prefetched` can shrink or be deleted without being
+                    // listed.
                     Ok(changes) if changes.names.is_empty() && prefetched.is_empty() => {}
                     Ok(changes) => break Some(changes.names.keys().copied().collect()),
                     Err(RecvError::Lagged(_)) => break None,

@@ -124,8 +124,8 @@ fn held_action(
     })
 }
 
-/// Builds an approval from the actions that the operator reviewed, skipping any action that is no
-/// longer held or has changed since. For example, if the operator reviewed a repair and the
+/// Builds an approval from the actions that the operator reviewed. Skips any action that has
+/// changed or no longer awaits approval. For example, if the operator reviewed a repair and the
 /// instance now needs a replacement, the replacement is not approved.
 fn still_held(state: &StateMachine, stack: StackId, reviewed: &[v1::HeldAction]) -> Approval {
     let mut approval = Approval::default();

@@ -10,7 +10,7 @@ use super::{Api, coded::check_failure, operations, reads::outage_status};
 use crate::status::{status, to_status};
 
 impl Api {
-    /// Checks a stack and commits the differences, which starts their repair.
+    /// Checks a stack for drift and records any drift found, which triggers a repair.
     pub(super) async fn check_on_leader(
         &self,
         message: &v1::StackVerbRequest,

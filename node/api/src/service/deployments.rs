@@ -17,7 +17,7 @@ use serde_json::{Map, Value};
 /// The metadata key under which the agent finds its configuration.
 const CONFIG_KEY: &str = "os-collect-config";
 
-/// Adds the configs that the agent on `server` must apply to `metadata`, sorted by name.
+/// Extends `metadata` with the software configs for the agent on `server`, sorted by name.
 pub(super) fn add_agent_metadata(
     replica: &Replica,
     server: InstanceId,
@@ -79,8 +79,8 @@ fn deployments_of(
     let targeting = state.instances_targeting(target);
     let deployments = targeting
         .filter(|other| state.namespace_of(*other) == Some(namespace))
-        // `instances_targeting` uses an index that lacks deployments stored by older releases. Find
-        // those among the resources that depend on the server.
+        // Also search the server's dependents. Deployments stored by older releases are not indexed
+        // by target, so `instances_targeting` misses them.
         .chain(state.dependent_instances(server))
         .chain(standalone_deployments(state, namespace, &id))
         .filter(|other| has_attribute(state, *other, DEPLOYMENTS))

@@ -52,7 +52,7 @@ impl StackNames {
         self.0.get(&id)
     }
 
-    /// Records a stack's names, unless they are already known.
+    /// Records a stack's namespace and name, unless they are already known.
     pub(crate) fn record(&mut self, id: StackId, names: &(Text, Text)) {
         self.0.entry(id).or_insert_with(|| names.clone());
     }
@@ -261,7 +261,7 @@ impl Api {
         gone.map(|stack| StackId(stack.id)).ok_or(missing)
     }
 
-    /// Sets `nests` on the events of resources that contain nested resources.
+    /// Sets each event's `nests` flag to whether the event's resource has children.
     fn mark_nested(&self, stack: StackId, events: &mut [v1::Event]) {
         self.replica.read(|state| {
             let has_children = |name: &str| {

@@ -106,8 +106,8 @@ impl PartialExplanation {
 }
 
 impl Entry {
-    /// Creates an entry without a resource name. Such an entry is about the stack or resource that
-    /// the user asked to explain.
+    /// Creates an entry about the subject of the explain request itself, so the resource name is
+    /// left empty.
     fn new(messages: Vec<v1::CodedMessage>) -> Self {
         Self {
             reason: v1::Reason {
@@ -175,8 +175,9 @@ impl Explainer<'_> {
         }
     }
 
-    /// Explains how a resource keeps its stack from converging, and returns the entry with its
-    /// [priority](blocker_priority). Returns `None` if nothing is left to do for the resource.
+    /// Explains how a resource keeps its stack from converging. Returns the explanation's
+    /// [priority](blocker_priority) and the explanation, or `None` if the resource has no work
+    /// left.
     fn blocker_entry(&self, id: ResourceId) -> Option<(u8, Entry)> {
         let view = self.state.resource(id)?;
         let phase = self.state.displayed_phase(id, view.phase?);
@@ -199,9 +200,10 @@ impl Explainer<'_> {
         Some((blocker_priority(phase), entry.about(view.name)))
     }
 
-    /// Follows the chain of dependencies from `id` to the root cause: a resource that waits for no
-    /// other. `path` is the chain that leads to a failed resource. If `path` is empty, each step
-    /// follows the most important unsettled dependency.
+    /// Explains why `id` is waiting, by following its dependencies down to the root cause.
+    ///
+    /// If the caller already knows the route to a failed resource, `path` lists that route. If
+    /// `path` is empty, `first_blocker` chooses the next dependency at each step.
     fn dependency_entries(&self, id: ResourceId, path: &[ResourceId]) -> Vec<Entry> {
         let steps = match path.is_empty() {
             true => MAX_CHAIN_DEPTH,

@@ -1,5 +1,6 @@
 //! Exports a stack as JSON in Heat's export format. The document is streamed because it may not fit
-//! in memory. A stack that has no template is exported in the format of [`configuration`].
+//! in memory. A stack that has no template uses a different format; see the [`configuration`]
+//! module.
 
 mod configuration;
 mod resource_data;
@@ -78,8 +79,7 @@ struct ExportWriter {
     redactor: Option<Redactor>,
     /// The stack's revision when the export began. The export fails if the revision changes.
     revision: Revision,
-    /// When an earlier revision is exported, describes how that revision differs from the current
-    /// revision.
+    /// The differences from the current stack, if a past revision is being exported.
     earlier: Option<PastDeclaration>,
     requested_revision: Option<Revision>,
     /// Output that has not been sent yet.

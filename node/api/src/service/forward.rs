@@ -27,9 +27,9 @@ use crate::{
 
 /// Header that marks a call forwarded by another member.
 const FORWARDED: &str = "anneal-forwarded";
-/// Error header that indicates that the connection to the leader closed during the call, for
-/// example in a crash. Clients do not retry a submission that fails this way, because it may have
-/// caused the crash.
+/// Header set on an error if the connection to the leader closed during the call, for example in a
+/// crash. Clients do not retry such a submission, because the submission may have crashed the
+/// leader.
 pub(super) const LEADER_LOST: &str = "anneal-leader-lost";
 /// How long a member without a leader waits for an election before failing a call.
 const ELECTION_WAIT: Duration = Duration::from_millis(1500);

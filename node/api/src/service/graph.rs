@@ -29,8 +29,8 @@ pub(crate) fn chunks(
     })
 }
 
-/// Number of edges at which a page ends. Limiting only the nodes is not enough, because each node
-/// can have 10^5 edges.
+/// A page is full once it has this many edges. Limiting only the nodes is not enough, because each
+/// node can have 10^5 edges.
 const MAX_EDGES_PER_PAGE: usize = 10_000;
 
 /// Returns a page of nodes and a cursor for the next page. The cursor is a resource name, or `None`

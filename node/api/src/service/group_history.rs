@@ -18,11 +18,11 @@ pub(super) struct GroupHistory {
 }
 
 impl GroupHistory {
-    /// Locates the history of the group `name`. The history is stored in the stack's parameters, so
-    /// this returns their digest.
+    /// Returns the digest of the stack's parameters blob, which stores the history of the group
+    /// `name`.
     ///
-    /// A group without a scaling policy or rolling update has no history. The result is then
-    /// `None`, so most listings need not read the parameters.
+    /// Returns `None` if the group has no scaling policy or rolling update, and thus no history.
+    /// Most listings therefore avoid reading the blob.
     pub(super) fn source(state: &StateMachine, stack: StackId, name: &str) -> Option<Digest> {
         let has_policy = state.resource_named(stack, name).is_some_and(|group| {
             let key = RESOLVED_PREFIX.into();
@@ -34,8 +34,8 @@ impl GroupHistory {
         parameters.filter(|_| has_policy || marker.is_some())
     }
 
-    /// Reads the scaling and replacement history of `group` from the stack's parameters. `source`
-    /// is their digest, as returned by [`Self::source`].
+    /// Reads the scaling and replacement history of `group` from the stack's parameters blob.
+    /// `source` is the blob's digest, as returned by [`Self::source`].
     pub(super) fn read(
         replica: &Replica,
         source: Option<Digest>,

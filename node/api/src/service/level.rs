@@ -55,15 +55,15 @@ struct LevelEntry {
     action: Option<LastAction>,
     /// The hook (a breakpoint around an action) at which this entry is paused, if any.
     hook: Option<Hook>,
-    /// Digest of the stack parameters that record whether this resource group was resized or
-    /// replaced. See [`GroupHistory::source`].
+    /// Digest of the blob that holds this resource group's scaling and replacement history. See
+    /// [`GroupHistory::source`].
     history: Option<Digest>,
 }
 
-/// Summary of an entry's nested resources, based on the first `MAX_NESTED_SCANNED` of them.
+/// Summary of the resources inside a nested template or group. Covers at most `MAX_NESTED_SCANNED`
+/// resources.
 struct NestedSummary {
-    /// The phase that represents all nested resources: the highest of their phases according to
-    /// `rank`.
+    /// The overall phase. If the nested resources are in different phases, the highest `rank` wins.
     phase: Phase,
     /// The first failed resource and its current instance.
     failed: Option<(Text, ResourceId, Option<InstanceId>)>,
@@ -94,8 +94,8 @@ impl Api {
             page_token::decode::<1>(&message.page_token)?.map(|[after]| Text::from(after));
         let mut page = ResourcePage::new(message.page_size);
         loop {
-            // Read the state and the rows from the same snapshot, because the rows determine which
-            // ids are secret.
+            // Read the in-memory state and the stored rows from the same snapshot. The rows
+            // determine which physical ids must be masked, so the two must agree.
             after = self.replica.read_then(
                 |state| next_entries(state, stack, path, after.as_ref(), detail),
                 |found, rows| {
@@ -245,8 +245,7 @@ fn next_entries(
                 let is_known = state.resource_named(stack, &own).is_some()
                     || state.declared(stack, &own).is_some();
                 if is_known {
-                    // `own` is itself a resource, so its entry has already been listed. Skip the
-                    // resources nested under `own`.
+                    // The parent (`own`) has already been listed as a resource. Skip its children.
                     after = Some(last);
                     continue;
                 }

@@ -49,7 +49,7 @@ const MAX_DEPENDENCIES: usize = 1_000;
 /// match by chance.
 const MIN_SECRET_LINE_CHARS: usize = 6;
 
-/// A resource whose output is requested, with the inputs needed to mask its secrets.
+/// A resource whose log is requested, with the data needed to mask secrets in the log.
 struct LogSource {
     object: ResourceObject,
     parameters: Option<Digest>,
@@ -80,8 +80,8 @@ pub(super) async fn logs(
     if let Some(redactor) = &redactor {
         redactor.logs_request(instance, &mut message)?;
     }
-    // Redact the response here, even if another member reads the log. That member sees this member
-    // as the caller, so it cannot apply the original client's permissions.
+    // Always redact here, even if the log is fetched from a peer. The peer sees a request from a
+    // cluster member, so it cannot apply the original client's permissions.
     let mut reply = newest_logs(api, &log_source, &message, disclosure, was_forwarded).await?;
     if let Some(redactor) = &redactor {
         redactor.logs_reply(instance, &mut reply);
@@ -312,8 +312,8 @@ fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec
     Ok(secrets)
 }
 
-/// Returns the hidden parameter values of the current and all retained revisions, because the
-/// output may predate the current revision.
+/// Returns the hidden parameter values to mask in a log. Covers all retained revisions, because old
+/// log lines may contain earlier values.
 fn hidden_parameters(rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<String>> {
     let earlier = rows.revisions(log_source.object.stack)?;
     let earlier = earlier.into_iter().filter_map(|(_, row)| row.parameters);

@@ -1,11 +1,11 @@
-//! Validates a request to mark the health of a nested template or group. Such a mark applies to
-//! every object inside.
+//! Validates a request to mark a nested template or group as healthy or unhealthy. The request
+//! applies to every object inside.
 
 use anneal_planner::{submit::SubmitError, submitter::ChangeContext};
 use anneal_statemachine::{StateMachine, id::Text, level::Feature};
 
-/// Maximum number of resources that one request can mark. They are all marked by a single log
-/// entry, which must be quick to apply.
+/// Maximum number of resources that a request can mark as healthy or unhealthy. A single log entry
+/// updates them all, and that entry must be quick to apply.
 const MAX_MARKED_RESOURCES: usize = 1000;
 
 /// Returns whether `name` is a nested template or group with objects that can be marked healthy or

@@ -30,8 +30,8 @@ pub(super) fn contains(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
     is_in(&item, &within, call.evaluator)
 }
 
-/// Recursively replaces each sequence in `items` with its elements. Lists and sets are not
-/// expanded.
+/// Recursively flattens the items of shape `Shape::Sequence`. Other collections (lists and sets)
+/// stay nested.
 fn expand_sequences(items: Vec<Item>, evaluator: &mut Evaluator<'_>) -> YaqlResult<Vec<Item>> {
     let mut all = Vec::with_capacity(items.len());
     for item in items {
@@ -491,8 +491,8 @@ fn compare_sets(call: &mut Call<'_, '_>) -> YaqlResult<[Vec<(Item, bool)>; 2]> {
     Ok([mark(&ours, &theirs), mark(&theirs, &ours)])
 }
 
-/// Builds a set from the items of `sides` that are in both sets if `in_both` is set, or in only one
-/// set otherwise.
+/// Builds a set from the items in `sides` whose flag equals `in_both`. The flag records whether the
+/// item occurs in both operands of the set operation.
 fn filter_by_membership(
     call: &mut Call<'_, '_>,
     sides: &[Vec<(Item, bool)>],

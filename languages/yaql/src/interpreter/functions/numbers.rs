@@ -7,8 +7,8 @@ use super::{Call, Evaluator, Item, Shape, YaqlResult, type_error};
 
 const TOO_LARGE: &str = "the number is too large";
 
-/// Applies a binary operator. The evaluator handles `and`, `or` and `->` itself, because they
-/// evaluate their left operand first.
+/// Applies a binary operator to two evaluated operands. The evaluator handles `and`, `or` and `->`
+/// itself, because their left operand determines whether or how the right operand is evaluated.
 pub(crate) fn apply_operator(
     operator: &str,
     a: &Item,

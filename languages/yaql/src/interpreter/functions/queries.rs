@@ -305,8 +305,8 @@ fn non_null_argument<'c>(call: &Call<'c, '_>, index: usize, name: &str) -> Optio
         .filter(|node| !matches!(node.kind, NodeKind::Constant(Item::Null)))
 }
 
-/// Folds the collection with `step`, starting from `start` or else the first item. Passes each
-/// intermediate value to `on_value`.
+/// Folds the collection with `step`, and passes each intermediate value to `on_value`. If `start`
+/// is `None`, the first item is the initial value.
 fn fold_items(
     call: &mut Call<'_, '_>,
     start: Option<Item>,

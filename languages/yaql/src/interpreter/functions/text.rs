@@ -434,9 +434,9 @@ pub(super) fn regex(call: &mut Call<'_, '_>) -> YaqlResult<Item> {
 const REGEX_COMPILE_STEPS: usize = 10_000;
 
 fn compile_regex(pattern: &str, flags: &str, evaluator: &mut Evaluator<'_>) -> YaqlResult<Item> {
-    // Two limits apply. This expression's own step limit pays a fixed cost here.
-    // `compile_unanchored` charges the thread's shared budget the actual cost, which is low if the
-    // pattern is cached.
+    // Count a fixed number of steps against this expression's step limit only. The thread's shared
+    // budget is charged separately: `compile_unanchored` deducts the actual cost, which is low if
+    // the pattern is cached.
     evaluator.count(REGEX_COMPILE_STEPS)?;
     let (compiled, bytes) = compile_unanchored(pattern, flags)?;
     evaluator.allocate(bytes)?;

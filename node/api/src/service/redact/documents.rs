@@ -39,8 +39,8 @@ impl Redactor {
     }
 
     pub(super) fn scan_head(&self, head: &Head) -> Result<(), SubmitError> {
-        // Skip a Terraform configuration. Unlike nested templates, its modules have no hidden
-        // parameters of their own.
+        // A Terraform configuration needs no scan. Nested templates can declare their own hidden
+        // (secret) parameters, but Terraform modules cannot.
         if anneal_definition::head_language(&head.template).is_some() {
             return Ok(());
         }
@@ -78,8 +78,8 @@ impl Redactor {
     pub(in crate::service) fn scan_member(&self, name: &str) {
         self.load_external_types();
         if let Some(desired) = self.replica.desired(self.stack, name) {
-            // Errors are safe to ignore: without the definition, all properties of a Terraform type
-            // are masked.
+            // Ignoring an error cannot leak a secret. If the definition was not scanned, all
+            // properties of a Terraform type are masked.
             let _ = self.scan_definition(&desired);
         }
     }
@@ -117,8 +117,8 @@ impl Redactor {
     /// Collects the secrets in the source of every resource, including the past versions in
     /// `earlier`.
     ///
-    /// Call this before redacting any document of a response that returns the stack's whole source.
-    /// Other responses do not need this scan.
+    /// Only needed if the response contains the stack's whole source. In that case, call this
+    /// method before redacting anything.
     pub(in crate::service) fn scan_stack(
         &self,
         head: &Head,
@@ -160,8 +160,9 @@ impl Redactor {
         Ok(())
     }
 
-    /// Redacts an environment. Also removes the defaults of parameters that no template declares,
-    /// because they may be secrets of another stack that shares the environment.
+    /// Redacts an environment. Also removes the `parameter_defaults` entries that this stack's
+    /// templates do not use. Stacks can share an environment, so such entries may be another
+    /// stack's secrets.
     pub(in crate::service) fn environment(&self, environment: &mut Value) {
         if let Some(Value::Object(defaults)) = environment.get_mut("parameter_defaults") {
             let scanner = &self.loaded.borrow().scanner;

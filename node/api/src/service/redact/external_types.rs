@@ -4,9 +4,9 @@
 //! from its plugin, and a viewer's request must not start a plugin. Instead, this module uses the
 //! stack's compiled definitions, in which secret properties are marked.
 //!
-//! Some source is never compiled, such as a resource excluded by a condition or the member of an
-//! empty group. To be safe, a property of a Terraform type is therefore shown only if it appears in
-//! some compiled definition of that type.
+//! Not every resource in a template has a compiled definition. For example, a condition may exclude
+//! the resource, or its group may be empty. To be safe, a property of a Terraform type is masked
+//! unless it appears in some compiled definition of that type.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -47,7 +47,8 @@ impl ExternalTypes {
         self.worker_secrets.get(type_name).into_iter().flatten()
     }
 
-    /// Whether a definition of the Terraform type has a property or nested key with this name.
+    /// Returns whether `key` appears, at any depth, in the properties of a compiled resource of
+    /// type `type_name`.
     pub(super) fn is_compiled(&self, type_name: &str, key: &str) -> bool {
         let keys = self.compiled_keys.get(type_name);
         keys.is_some_and(|keys| keys.contains(key))

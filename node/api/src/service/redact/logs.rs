@@ -14,8 +14,8 @@ use tonic::Status;
 use super::Redactor;
 use crate::access::permit::permission_denied;
 
-/// Per-process key for signing cursors. A cursor signed by another member, or before a restart, is
-/// ignored, so the client receives the end of the log again.
+/// Per-process key for signing log cursors. A cursor signed by another member, or before a restart,
+/// is ignored. The request then returns the tail of the log, like a request without a cursor.
 static CURSOR_KEY: LazyLock<[u8; 32]> = LazyLock::new(rand::random);
 
 fn signature(instance: InstanceId, cursor: &str) -> blake3::Hash {
@@ -23,14 +23,14 @@ fn signature(instance: InstanceId, cursor: &str) -> blake3::Hash {
 }
 
 impl Redactor {
-    /// Returns whether `instance` may have received a secret that is no longer known and so cannot
-    /// be masked.
+    /// Returns whether the log of `instance` may contain an old secret that the cluster no longer
+    /// stores. Masking searches for the secret's value, so such a secret cannot be masked.
     fn has_outlived_secrets(&self, instance: InstanceId) -> bool {
         let loaded = self.loaded.borrow();
         let predates_history = loaded.batch.horizon.is_some_and(|(_, horizon_ms)| {
             self.replica.read(|state| {
-                // Only an update can replace an instance's secrets. An instance that was never
-                // updated is therefore safe, even if it is older than the retained revisions.
+                // An instance that was never updated still uses its original secrets. Its log can
+                // therefore be masked, even if the instance is older than the retained revisions.
                 let row = state.instance(instance).map(|it| it.row);
                 row.is_none_or(|row| {
                     row.updated_s > 0 && u64::from(row.created_s) * 1000 <= horizon_ms
@@ -47,14 +47,14 @@ impl Redactor {
             || (predates_history && loaded.secrets.len() > 0)
     }
 
-    /// Rewrites a log request so that the caller cannot split a secret across responses to evade
-    /// masking. The response will consist of whole lines, and a start cursor is ignored unless this
-    /// process signed the cursor.
+    /// Restricts a log request, so that the caller cannot evade masking by reading a secret in
+    /// pieces. The response will consist of whole lines, and can resume only from a cursor that
+    /// this process issued.
     ///
     /// # Errors
     ///
-    /// Returns `PermissionDenied` if the log may contain a secret that has since been replaced and
-    /// can no longer be masked.
+    /// Returns `PermissionDenied` if the log may contain an old secret that the cluster no longer
+    /// stores, and so cannot mask.
     pub(in crate::service) fn logs_request(
         &self,
         instance: InstanceId,

@@ -8,9 +8,9 @@ use crate::service::{coded::coded, mask::MASK};
 
 /// Applies `scrub` to every string argument and to the text.
 ///
-/// Physical id arguments are always masked, because an id can be derived from a secret. Unlike
-/// provider messages, the state machine's messages are stored unmasked, and may be read after that
-/// secret is no longer known.
+/// Physical id arguments are always masked in full, because an id can be derived from a secret.
+/// `scrub` is not enough: unlike provider messages, state machine messages are stored unmasked, and
+/// the secret to search for may since have been discarded.
 pub(super) fn redact(wire: &mut v1::CodedMessage, scrub: impl Fn(&mut String)) {
     match Message::from_parts(&wire.code, |name| wire.argument(name)) {
         Some(mut message) => {
@@ -21,8 +21,8 @@ pub(super) fn redact(wire: &mut v1::CodedMessage, scrub: impl Fn(&mut String)) {
             }
             *wire = coded(&message);
         }
-        // The message has no known code, as with the synthetic `begun` events. Drop its arguments
-        // and mask only its text.
+        // The message has no known code (`begun` events, for example). Drop its arguments. Its text
+        // is masked below.
         None => wire.arguments.clear(),
     }
     scrub(&mut wire.text);

@@ -50,15 +50,15 @@ use crate::access::disclosure::Disclosure;
 /// Number of past revisions to collect secrets from. Each revision can cost one read of its
 /// parameters.
 const REVISIONS: usize = 100;
-/// The redactor follows a resource's dependencies to collect their secrets. Each resource may
-/// follow this many edges even after the shared `BATCH_EDGES` budget is used up.
+/// Number of dependency edges per resource that the redactor can always follow to find secrets,
+/// even after the `BATCH_EDGES` budget is used up.
 const MIN_EDGES: usize = 16;
-/// Number of dependency edges, beyond `MIN_EDGES` per resource, that are followed to collect
-/// secrets for one batch, such as a page of resources. Limited because edges are visited under the
-/// state lock, and each can require reading attributes.
+/// Budget of extra dependency edges, on top of `MIN_EDGES`, shared by all resources in a batch
+/// (such as a page of results). Following an edge is costly: the state lock is held, and attributes
+/// may have to be read.
 const BATCH_EDGES: usize = 2_000;
-/// Bounds the memory of a streaming response. Once its redactor has collected more secrets than
-/// this, they are dropped before the next batch and loaded again as needed.
+/// Maximum number of secrets cached between the batches of a streaming response. To bound memory, a
+/// larger cache is cleared and refilled on demand.
 const STREAM_SECRETS: usize = 50_000;
 
 /// Finds and masks the secrets of one stack.
@@ -82,9 +82,9 @@ struct Loaded {
     has_parameters: bool,
     /// Whether a row could not be read, in which case `secrets` may be incomplete.
     has_failed: bool,
-    /// The newest loaded instance of a type that generates a secret. An older instance may have
-    /// logged an earlier value of that secret. That value is no longer known, so it cannot be
-    /// masked.
+    /// The newest secret-generating instance seen so far, such as a random string. Instances older
+    /// than this instance may have logged a previous value of the secret. That value is no longer
+    /// stored, so their logs cannot be masked.
     newest_generator: Option<InstanceId>,
     batch: Batch,
 }
@@ -94,8 +94,8 @@ struct Loaded {
 struct Batch {
     /// Retained revisions, newest first.
     revisions: Vec<Revision>,
-    /// The oldest revision whose secrets are known, and its time in Unix milliseconds. `None` if
-    /// the secrets of all revisions are known.
+    /// The oldest revision whose secrets the redactor can mask, and its time in Unix milliseconds.
+    /// `None` if all revisions are covered.
     horizon: Option<(Revision, u64)>,
     /// Digests of the template heads of `revisions` that still have to be scanned for secrets. A
     /// head is a template without its resources.
@@ -130,8 +130,8 @@ impl Api {
 }
 
 impl Redactor {
-    /// Prepares to redact the next batch of a streamed response. Reloads the stack's revisions, and
-    /// resets the limit on the dependency edges followed to collect secrets.
+    /// Prepares to redact the next batch of a streamed response. Reloads the stack's revisions and
+    /// resets the `BATCH_EDGES` budget.
     pub(super) fn start_batch(&self) {
         if self.loaded.borrow().secrets.len() > STREAM_SECRETS {
             self.loaded.take();
