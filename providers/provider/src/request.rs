@@ -67,8 +67,8 @@ pub struct Signal {
 /// The signals and the timeout status of an instance whose last action returned [`Applied::Waits`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct ReceivedSignals<'a> {
-    /// All signals sent to the instance, or to the resources that its properties reference with
-    /// `get_resource`, oldest first.
+    /// The signals sent to this instance, oldest first. Also includes the signals sent to any
+    /// resource that the instance references with `get_resource`.
     pub signals: &'a [Signal],
     /// Whether the timeout in [`Applied::Waits`] has elapsed.
     pub time_is_over: bool,
@@ -175,9 +175,8 @@ pub struct ContinueDeleteRequest<'a> {
     pub prior: Prior<'a>,
     /// All signals sent to the instance, oldest first.
     pub signals: &'a [Signal],
-    /// The servers that the instance deploys software to, but that do not exist and so can never
-    /// send a signal. The instance's [`DEPLOYMENTS`](crate::agent::DEPLOYMENTS) attribute lists all
-    /// target servers.
+    /// The deployment targets that do not exist. These servers will never send a signal. The
+    /// instance's [`DEPLOYMENTS`](crate::agent::DEPLOYMENTS) attribute lists all target servers.
     pub missing_servers: &'a [String],
 }
 
@@ -265,8 +264,10 @@ pub enum ActionKind {
     Delete,
 }
 
-/// Describes the goal of an earlier provider call whose outcome is unknown, for example because its
-/// engine died. A read compares the object with this goal.
+/// The change that an interrupted provider call was trying to apply.
+///
+/// If an engine dies during a call, for example, the outcome is unknown. A later read compares the
+/// object with this change to find out whether the call took effect.
 #[derive(Clone, Copy, Debug)]
 pub struct Aim<'a> {
     /// Whether the interrupted call was a create, an update or a delete.
@@ -279,8 +280,8 @@ pub struct Aim<'a> {
 }
 
 impl<'a> Aim<'a> {
-    /// Describes an interrupted call that was performing `action` with `properties`. The fallback
-    /// subset of the properties, `certain`, is set to `None`.
+    /// Describes an interrupted call that was performing `action` with `properties`. Leaves the
+    /// `certain` field unset.
     pub fn new(action: ActionKind, properties: Option<&'a Values>) -> Self {
         Self {
             action,
@@ -290,8 +291,8 @@ impl<'a> Aim<'a> {
     }
 }
 
-/// The properties of an interrupted call that can still be evaluated, because they do not depend on
-/// other resources.
+/// A subset of an interrupted call's properties: those that do not depend on other resources. This
+/// subset is available even if the full properties can no longer be evaluated.
 ///
 /// A provider may use these properties to search for the object. They are incomplete, so the
 /// provider must never create an object from them.
@@ -301,7 +302,7 @@ pub struct PartialProperties<'a> {
     /// omitted, unless the provider opts in with
     /// [`Provider::probes_with_partial_values`](crate::Provider::probes_with_partial_values).
     pub properties: &'a Values,
-    /// The names of the properties that are omitted from `properties`, or incomplete.
+    /// The names of the properties whose values are missing from `properties`, entirely or in part.
     pub left_out: &'a [String],
 }
 
@@ -312,8 +313,8 @@ pub struct ReadRequest<'a> {
     pub type_name: &'a str,
     /// The last known state of the instance.
     pub prior: Prior<'a>,
-    /// Set if this read must find out whether an interrupted call took effect. Describes the goal
-    /// of that call. `None` for a background refresh.
+    /// The change that an interrupted call was applying, if this read must check whether that call
+    /// took effect. `None` for a background refresh.
     pub aim: Option<Aim<'a>>,
 }
 

@@ -31,9 +31,9 @@ pub(crate) use user::{as_member, is_switched};
 
 /// The header that marks HTTP requests sent on behalf of a namespace with a policy.
 ///
-/// A member's API can authenticate a local client by the Unix user that owns the client socket. For
-/// these requests, that user is the member's own, so the namespace would gain the member's rights.
-/// The header disables this form of authentication.
+/// Anneal's API can authenticate a local client by the Unix user that owns the client socket.
+/// Anneal sends these requests itself, so a request to its own API would get the rights of the user
+/// that runs Anneal. The header disables this form of authentication.
 pub const SANDBOX_HEADER: &str = "anneal-sandbox";
 
 /// Maximum size of a file that [`Sandbox::read_file`] loads for an isolated namespace. Such files
@@ -246,8 +246,9 @@ impl Sandbox {
     }
 
     /// Reads a file whose path comes from a stack, with the permissions described at
-    /// [`open_file`](Self::open_file). Without host access, fails if the file exceeds
-    /// `FILE_MAX_BYTES`.
+    /// [`open_file`](Self::open_file).
+    ///
+    /// For an isolated namespace (no host access), the file size is limited to `FILE_MAX_BYTES`.
     pub fn read_file(&self, path: &Path) -> io::Result<Vec<u8>> {
         if self.allows_host_access() {
             return fs::read(path);
@@ -270,18 +271,17 @@ impl Sandbox {
         if !self.has_policy() {
             return;
         }
-        // Remove headers that could get a request to the server without `SANDBOX_HEADER`.
-        // `Connection` can make the HTTP client drop that header. A false `Transfer-Encoding` or
-        // `Content-Length` can make the server read the body as a second, unmarked request.
+        // Remove headers that could be used to bypass `SANDBOX_HEADER`. `Connection` can make the
+        // HTTP client drop that header. A false `Transfer-Encoding` or `Content-Length` can make
+        // the server read the body as a second, unmarked request.
         headers.remove(CONNECTION);
         headers.remove(TRANSFER_ENCODING);
         if headers
             .remove(CONTENT_LENGTH)
             .is_some_and(|length| length == "0")
         {
-            // Put `Content-Length: 0` back. That value cannot smuggle a second request, because the
-            // HTTP client then sends no body. In all other cases, the client computes the length
-            // itself.
+            // `Content-Length: 0` is safe to keep: the HTTP client then sends no body, so no
+            // request can be smuggled. Without the header, the client computes the length itself.
             headers.insert(CONTENT_LENGTH, 0.into());
         }
         headers.insert(SANDBOX_HEADER, HeaderValue::from_static("1"));

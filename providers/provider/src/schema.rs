@@ -59,8 +59,8 @@ pub struct TypeSchema {
     /// first unless the template overrides that.
     pub may_share_name: bool,
     /// Whether the type defaults to `create_first`: a replacement is created before the old object
-    /// is deleted. This also applies to an object that was explicitly marked for replacement, which
-    /// would otherwise be deleted first.
+    /// is deleted. An object that is explicitly marked for replacement is normally deleted first,
+    /// but this flag overrides that too.
     ///
     /// Set this flag if an object cannot be deleted while dependents use it, and if the old and the
     /// new object can always coexist.
@@ -74,15 +74,14 @@ pub struct TypeSchema {
     /// replacement is created.
     #[serde(skip_serializing_if = "Vec::is_empty")]
     pub holds: Vec<(String, String)>,
-    /// Whether an object keeps its dependencies in use for as long as it exists.
+    /// Whether an object of this type prevents its dependencies from being deleted.
     ///
-    /// This matters when a dependency must be deleted before its replacement is created. If the
-    /// object cannot be updated in place, Anneal then deletes the object before the dependency, and
-    /// recreates the object afterwards.
+    /// Suppose that A has this flag and depends on B, and that B must be deleted and recreated.
+    /// Unless A can be updated in place, Anneal deletes A, replaces B, and then recreates A.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub goes_before_used: bool,
-    /// Whether objects can be suspended. An object must stay suspended while its [`SUSPENDED`]
-    /// property is set. Templates do not set that property.
+    /// Whether objects can be suspended. The provider must keep an object suspended while its
+    /// [`SUSPENDED`] property is set. That property comes from Anneal, not from the template.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub suspends: bool,
     /// The guarantees that the provider offers for this type.
@@ -93,9 +92,8 @@ pub struct TypeSchema {
     /// Whether resources of this type exist only in Anneal's state, like `OS::Heat::Value` and wait
     /// conditions.
     ///
-    /// This flag matters for access control. Without the flag, a built-in type (one without a
-    /// [`source`](Self::source)) is assumed to act with the privileges of the user that runs the
-    /// engine.
+    /// Access control assumes that built-in types (those without a [`source`](Self::source)) act
+    /// with the privileges of the engine's Unix user. Types with this flag are exempt.
     #[serde(skip)]
     pub has_no_outside: bool,
     /// Whether external systems can send signals to resources of this type, for example to report
@@ -110,9 +108,8 @@ pub struct TypeSchema {
     /// such as `OS::Heat::RandomString`, which have no external object that an import could read.
     #[serde(skip)]
     pub known_elsewhere: bool,
-    /// A template can set `external_id` to refer to an existing object. Normally, that requires a
-    /// provider that can read objects by id. If this flag is set, the type accepts any
-    /// `external_id`.
+    /// Whether the type accepts any `external_id`, which is how a template refers to an existing
+    /// object. Without this flag, `external_id` requires a provider that can read objects by id.
     #[serde(skip)]
     pub stands_for_any: bool,
     /// The name of a boolean property. If a resource sets that property to `true`, provider calls
@@ -147,7 +144,7 @@ pub const TERRAFORM_PROPERTY: &str = "$terraform";
 pub struct ComesAfter {
     /// The type of the resources that this resource implicitly depends on.
     pub type_name: String,
-    /// The property of this resource that must equal the other resource's `others` property.
+    /// Selects the value to compare on the dependent resource, such as a port's network.
     pub own: String,
     /// The property of the other resource that must equal this resource's `own` property.
     pub others: String,
@@ -219,11 +216,11 @@ fn has(properties: &Values, name: &str) -> bool {
 #[serde(rename_all = "snake_case")]
 #[non_exhaustive]
 pub enum ReadOnly {
-    /// Every resource of the type manages an object.
+    /// No resource of the type is read-only.
     Never,
     /// Every resource of the type is read-only.
     Always,
-    /// A resource is read-only unless it sets this property.
+    /// Resources that omit the named property are read-only.
     WithoutProperty(String),
 }
 
@@ -256,9 +253,9 @@ pub struct Capabilities {
     /// when the result of a create is lost. If not, an operator must state whether the object
     /// exists. Probes of objects with a known id do not need this capability.
     pub finds: When,
-    /// Whether the physical id is a name, such as a file path, that different objects can have over
-    /// time. If so, a create reports a conflict when the name is in use. A delete removes the
-    /// object only if it belongs to the instance.
+    /// Whether the physical id is a reusable name, such as a file path. If so, a create reports a
+    /// conflict when the name is in use. A delete removes the object only if it belongs to the
+    /// instance.
     pub named: bool,
     /// Whether resources of this type exist only in Anneal's state. No external system assigns a
     /// physical id, so the id is derived from the instance id. An interrupted create is treated as
@@ -393,11 +390,11 @@ impl TypeSchema {
         self.may_share_name || self.holds.iter().any(holds)
     }
 
-    /// Returns `true` if an object of this type must be recreated whenever one of its dependencies
-    /// is deleted ahead of its replacement.
+    /// Returns `true` if deleting and recreating a dependency forces an object of this type to be
+    /// recreated too.
     ///
-    /// This applies to types that keep their dependencies in use (`goes_before_used`) and have no
-    /// property that can be updated in place.
+    /// This applies to types that set `goes_before_used` and have no property that can be updated
+    /// in place.
     pub fn is_recreated_with_dependencies(&self) -> bool {
         let mut properties = self.properties.iter();
         self.goes_before_used && properties.all(|it| it.update == OnChange::Replace)

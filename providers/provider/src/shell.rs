@@ -15,7 +15,7 @@ use crate::process_id::{INSTANCE_VARIABLE, TOKEN_VARIABLE};
 pub struct ShellCommand {
     /// The program and the arguments that precede `script`. Empty for `sh -c`.
     pub interpreter: Vec<String>,
-    /// The last argument of the interpreter.
+    /// The script to run, which is passed to the interpreter as the last argument.
     pub script: String,
     /// Variables to add to the engine's environment.
     pub environment: Vec<(String, String)>,

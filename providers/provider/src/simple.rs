@@ -25,10 +25,11 @@ pub trait Objects: Send + Sync {
     /// Creates an object with the given properties.
     async fn make(&self, ctx: &CallContext, wanted: &Values) -> Result<ObjectState, Failure>;
 
-    /// Returns the object of the calling instance, if the object exists.
+    /// Returns the object that belongs to the resource instance in `ctx`, if the object exists.
     async fn find(&self, ctx: &CallContext) -> Result<Option<ObjectState>, Failure>;
 
-    /// Deletes the object of the calling instance. Must succeed if the object does not exist.
+    /// Deletes the object that belongs to the resource instance in `ctx`. Must succeed if the
+    /// object does not exist.
     async fn delete(&self, ctx: &CallContext) -> Result<(), Failure>;
 }
 

@@ -64,9 +64,9 @@ const MODE_MAX: u32 = 0o7777;
 /// Parses an octal file mode. `0644`, `"644"` and `0o644` are equivalent. The digits of a JSON
 /// number are also read as octal.
 ///
-/// A YAML parser may already have converted `0644` to decimal 420, which would be misread. To catch
-/// this, a number is rejected if the group or other users would get a permission that the owner
-/// lacks.
+/// A YAML parser may already have converted `0644` to decimal 420, which would be misread as
+/// `r---w----`. To catch such implausible modes, a number is rejected if the group or other users
+/// would get a permission that the owner lacks.
 pub fn as_mode(value: &Value) -> Option<u32> {
     let text = as_text(value)?;
     let digits = text.strip_prefix("0o").unwrap_or(&text);

@@ -178,8 +178,8 @@ impl Provider for BuiltinProvider {
         if aim.action == ActionKind::Create {
             return Ok(Observed::absent());
         }
-        // The result of an update or delete was lost. Report that the call had no effect, so that
-        // the engine repeats the call.
+        // The result of an update or delete was lost. Read the object, but never report an update
+        // as complete, so that the engine repeats the call.
         let mut observed = self.read(ctx, request).await?;
         if let Observed::Present(found) = &mut observed {
             found.as_aimed &= aim.action == ActionKind::Delete;

@@ -66,8 +66,8 @@ impl ChildPlugin {
         Ok(Self { process, client })
     }
 
-    /// Returns the gRPC client for the plugin. Calls are not deduplicated by idempotency key,
-    /// because a plugin supervisor does that and this plugin has none.
+    /// Returns the gRPC client for the plugin. This plugin runs without a supervisor, so calls are
+    /// not deduplicated by idempotency key.
     pub fn client(&self) -> &Client {
         &self.client
     }

@@ -55,7 +55,7 @@ impl Version {
         }
     }
 
-    /// Returns the gRPC path of a method that has the same name in both versions.
+    /// Returns the gRPC path of a method that has the same name in plugin protocols 5 and 6.
     fn method(self, name: &str) -> String {
         self.versioned_method(name, name)
     }
@@ -520,9 +520,9 @@ fn call_error(status: Status) -> CallError {
         };
     }
     CallError::Gone {
-        // When a provider is unavailable, its supervisor reports in `gone_marker` whether the
-        // request reached the provider. A missing marker means that the connection to the
-        // supervisor broke. In that case, the request may have arrived.
+        // The supervisor uses `gone_marker` to report whether the request reached the provider. If
+        // the connection to the supervisor itself broke, the marker is missing, so assume that the
+        // request arrived.
         begun: gone_marker.is_none_or(|gone_marker| gone_marker == "begun"),
         message: match gone_marker {
             Some(_) => status.message().to_owned(),

@@ -24,8 +24,9 @@ pub(crate) async fn connect(socket: &Path) -> io::Result<Channel> {
     connect_to_user(socket, None).await
 }
 
-/// Like [`connect`], but fails unless the listener belongs to `uid`, if given. A plugin chooses the
-/// path of its socket, and must not direct the member to a socket of another user.
+/// Like [`connect`], but if `uid` is set, also checks that the listening process runs as that user.
+/// A plugin chooses its own socket path, and could otherwise trick Anneal into connecting to
+/// another user's socket.
 pub(crate) async fn connect_to_user(socket: &Path, uid: Option<u32>) -> io::Result<Channel> {
     let stream = UnixStream::connect(socket).await?;
     if let Some(uid) = uid

@@ -115,7 +115,8 @@ pub(crate) fn classify_error(provider_error: &str) -> FailureClass {
     }
 }
 
-/// Builds the failure for a call that was read-only or never reached the provider.
+/// Converts `error` to a failure without side effects. Use only if the call was read-only or never
+/// reached the provider.
 pub(crate) fn call_failure(provider: &str, error: &CallError) -> Failure {
     Failure::nothing_done(FailureClass::Transient, format!("{provider}: {error}"))
 }

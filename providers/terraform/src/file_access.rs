@@ -1,4 +1,4 @@
-//! Reads the files that a configuration names, within the limits of its namespace.
+//! Reads files on behalf of a Terraform configuration, enforcing the namespace's access policy.
 
 use std::ffi::OsString;
 use std::fs::{self, File, Metadata};
@@ -29,10 +29,12 @@ pub fn directory_name(name: &str) -> String {
     }
 }
 
-/// Read access with the permissions of a namespace's user. If the policy denies host access, only
-/// the stack's working directory is readable. The default value has the permissions of this process.
+/// Reads files with the permissions of a namespace's Unix user. If the policy denies host access,
+/// only the stack's working directory is readable. The default value has the permissions of this
+/// process.
 ///
-/// The kernel enforces both limits while it resolves a path, so symbolic links cannot bypass them.
+/// The kernel enforces the permissions and the directory restriction during path resolution, so
+/// symbolic links cannot bypass them.
 #[derive(Clone, Debug, Default)]
 pub struct FileAccess {
     sandbox: Sandbox,

@@ -272,9 +272,9 @@ impl Host {
             config_digest.as_bytes(),
             environment.as_bytes(),
         ];
-        // Hash the working directory only if one is set, so that the name otherwise stays the same
-        // as in earlier releases. After an upgrade, supervisors under the old name may still be
-        // running calls.
+        // Without a working directory, the supervisor's directory name must stay the same as in
+        // earlier releases. Supervisors started before an upgrade may still be running calls under
+        // that name.
         let directory = self.working_directory.iter().map(|it| it.digest.as_bytes());
         let mut name = digest(parts.into_iter().chain(directory));
         // Include the sandbox in the directory name, so that changing the namespace's user or

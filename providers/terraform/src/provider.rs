@@ -52,8 +52,8 @@ fn describe_type(name: &str, schema: &Schema) -> TypeSchema {
     TypeSchema {
         source: defaults.source,
         may_share_name: defaults.may_share_name && !is_data_source,
-        // A data source does not need the default capabilities for recovering interrupted calls.
-        // Its query has no side effects and is simply repeated.
+        // `defaults.capabilities` describes how to recover from an interrupted call. A data source
+        // needs no recovery, because its query has no side effects and is simply repeated.
         capabilities: match is_data_source {
             true => known.capabilities.clone(),
             false => defaults.capabilities,
@@ -136,17 +136,15 @@ impl PluginProvider {
         stored: Option<&StoredObject>,
     ) -> Result<CallTarget<'a>, Failure> {
         let wanted = Realm::from_config(config);
-        // Normally, an object is replaced if the provider's realm (region, project or account)
-        // differs from the realm stored with the object. A plan for a Terraform configuration never
-        // includes such a replacement, because it uses only the current provider configuration.
-        // Ignore the stored realm in that case.
+        // The realm is the provider's region, project or account. Changing the realm normally
+        // replaces the object. HCL stacks plan with the current provider configuration only and
+        // never plan such a replacement, so ignore their stored realm.
         let stored = stored.filter(|_| !is_hcl(config, None));
         let realm = stored.and_then(|stored| Realm::parse(&stored.realm));
         let realm = realm.unwrap_or_else(|| wanted.clone());
-        // The stored and the configured realm may differ only because one of them omits a key. For
-        // example, the configuration may now name the region that was previously the default. Both
-        // could then mean the same location. Check by reading the object with the new
-        // configuration.
+        // Realms that differ without conflicting may still be the same location. For example, the
+        // configuration may now spell out the default region. Check by reading the object with the
+        // new configuration.
         if realm != wanted
             && !realm.contradicts(&wanted)
             && let Some(stored) = stored.filter(|stored| !stored.state.is_empty())
@@ -437,9 +435,9 @@ impl Provider for PluginProvider {
         _ctx: &CallContext,
         _request: LookUpRequest<'_>,
     ) -> Result<Option<String>, Failure> {
-        // Searching by ownership tag is unsupported, because plugins do not tag their objects. An
-        // interrupted create is recovered by `look` instead, from the response that the plugin
-        // supervisor stored.
+        // Plugins do not tag their objects, so searching by ownership tag is unsupported.
+        // `Self::look` recovers an interrupted create from the response that the plugin supervisor
+        // stored.
         Ok(None)
     }
 

@@ -25,9 +25,8 @@ use crate::stored::{ReplaceGuard, StoredObject};
 use journal::Progress;
 pub(crate) use journal::remove_unneeded;
 
-/// A value of [`ReplaceGuard::request`] that blocks an object's automatic replacement
-/// unconditionally. With any other value, the block ends when the configuration or the provider
-/// changes.
+/// A wildcard for [`ReplaceGuard::request`]: automatic replacement stays blocked even if the
+/// configuration or the provider changes.
 const EVERY_REQUEST: &str = "*";
 
 /// The point in an object's lifecycle at which a provisioner runs.
@@ -65,7 +64,8 @@ pub trait Provisioners: Send + Sync {
     ///
     /// # Errors
     ///
-    /// Returns a user-facing message if a provisioner fails and must not be ignored.
+    /// Returns a user-facing message if a provisioner fails, unless it sets `on_failure =
+    /// continue`.
     async fn run(&self, ctx: &CallContext, request: ProvisionRequest<'_>) -> Result<(), String>;
 }
 
@@ -168,8 +168,8 @@ impl<'a> Provisioning<'a> {
 pub(crate) enum LostProvisioning {
     /// The resource has no creation-time provisioners, or all of them succeeded.
     Complete,
-    /// No creation-time provisioner was started. This includes the case in which it is no longer
-    /// known whether the resource had any provisioners.
+    /// No creation-time provisioner was started. Also used if Anneal can no longer tell whether the
+    /// resource had provisioners.
     NotStarted,
     /// The provisioners failed or may have been interrupted, for the given reason.
     Failed(String),
@@ -210,9 +210,8 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
         return Ok(());
     };
     let stored = StoredObject::from_private(&found.made.private)?;
-    // If the object is already tainted, the create itself failed and no provisioner ran. The engine
-    // is allowed to retry in that case, so do not add a `ReplaceGuard`, which would block the
-    // retry.
+    // Skip an object that is already tainted: its create failed before any provisioner ran, so the
+    // engine may retry automatically.
     if let Some(mut stored) = stored.filter(|it| !it.is_tainted) {
         let request = EVERY_REQUEST.to_owned();
         (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));

@@ -8,7 +8,8 @@ use std::borrow::Cow;
 
 use serde_json::{Map, Value as Json};
 
-/// Provider configuration keys that select the realm, regardless of the provider.
+/// The provider configuration keys that determine where objects live (the "realm"). The same list
+/// is used for all providers.
 const REALM_KEYS: [&str; 5] = [
     "region",
     "project",

@@ -12,8 +12,8 @@ use crate::value::{Type, TypeExt as _, Value};
 /// The reserved property `$terraform`. Holds the data of a Terraform resource that is not in the
 /// provider's schema, under the keys `provider_meta`, `provisioners` and `types`.
 pub const METADATA: &str = anneal_provider::TERRAFORM_PROPERTY;
-/// The name of a reserved attribute that Anneal adds to an object. For each attribute whose schema
-/// allows any type, this attribute records the type of the actual value.
+/// The reserved attribute in which Anneal records the concrete types of an object's dynamically
+/// typed values.
 pub const TYPES: &str = "$types";
 
 /// The reserved key in a provider configuration whose value identifies the plugin to run.
@@ -22,11 +22,11 @@ pub const PROGRAM: &str = "$program";
 pub const BUILTIN_PROGRAM: &str = "builtin";
 /// The configuration key of the directory in which plugins and provisioners run.
 pub const DIRECTORY: &str = "$directory";
-/// The reserved key in a provider configuration that lists the `resource` blocks that declare a
-/// provisioner with `when = destroy`.
+/// A reserved provider configuration key. The value lists the `resource` blocks with a `when =
+/// destroy` provisioner.
 pub const DESTROY_PROVISIONERS: &str = "$destroy_provisioners";
-/// A reserved key that is set in a provider configuration whose credentials are renewed regularly.
-/// The value is a name for the configuration that stays the same across renewals.
+/// A reserved key that gives a provider configuration a stable name across credential renewals. Set
+/// only if the credentials are renewed regularly.
 const LATE: &str = "$late";
 
 /// Some provider configurations change regularly because their credentials are renewed. Returns the

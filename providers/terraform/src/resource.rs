@@ -74,8 +74,8 @@ pub(crate) struct Resource<'a> {
 /// The decoded state of an existing object, with the provider's private data.
 pub(crate) struct ExistingObject {
     pub(crate) state: Value,
-    /// Set if the last update failed but may still have changed the object. Holds the state that
-    /// the object has if the update took effect, whereas `state` assumes that the update did not.
+    /// The state that the object would have if the last update took effect despite failing. In that
+    /// case, `state` holds the values from before the update.
     unconfirmed: Option<Value>,
     guard: Option<ReplaceGuard>,
     private: Bytes,
@@ -381,9 +381,9 @@ impl Resource<'_> {
     ) -> Result<Applied, Failure> {
         let config = self.config(properties, &[])?;
         self.validate(&config).await?;
-        // A tainted object has an inconsistent stored state. A refresh could therefore report the
-        // object as gone although it exists, and the object would leak. So check first whether
-        // replacing the object is allowed.
+        // For a tainted object, check that replacement is allowed before refreshing. The stored
+        // state is inconsistent, so the refresh could wrongly report the object as gone. The engine
+        // would then create a new object and leak the old object.
         if known.is_tainted {
             self.check_replaceable(&known, &config)?;
         }
@@ -394,8 +394,8 @@ impl Resource<'_> {
         match self.preview(Some(&object), &planned) {
             PlannedAction::Replace { because } => {
                 self.check_replaceable(&object, &planned.config)?;
-                // The old object may be deleted first, so verify now that its replacement can be
-                // planned.
+                // Check that the replacement can be planned now, before the engine deletes the old
+                // object.
                 if !self.is_moved {
                     self.plan(None, planned.config).await?;
                 }
@@ -491,8 +491,8 @@ impl Resource<'_> {
     /// The distinction matters for retries. A definite failure counts towards the retry limit and
     /// increases the backoff. An unknown outcome triggers a probe, which resets both.
     ///
-    /// For a resource declared in a template, the object must also be unchanged. A changed object
-    /// may be partly deleted, and a probe must record that state.
+    /// For a resource declared in a template, the failure is definite only if the object is
+    /// unchanged. A changed object may be partly deleted, and a probe must record that state.
     ///
     /// For a resource declared in HCL, the failure is definite even if the object cannot be read.
     /// This is safe because the delete is no longer running. If the object is in fact gone, the

@@ -32,9 +32,8 @@ use crate::working_directory::WorkingDirectory;
 /// newest version whose calls Anneal fully supports.
 pub const TERRAFORM_VERSION: &str = "1.11.0";
 
-/// A session remembers which responses it has acknowledged to the plugin supervisor, by idempotency
-/// key. This limit keeps that set to a few MiB. Forgetting a key only causes a duplicate
-/// acknowledgement.
+/// Maximum number of acknowledged idempotency keys that a session remembers. Limits memory use to a
+/// few MiB. Forgetting a key only causes a duplicate acknowledgement to the plugin supervisor.
 const ACKNOWLEDGED_MAX: usize = 50_000;
 
 /// Idle time after which the connection to a plugin is closed. Longer than the interval between
@@ -53,8 +52,8 @@ pub(crate) struct Session {
     /// The identity schema of each resource type that has one. In Terraform, an identity is the set
     /// of attributes that uniquely identifies a remote object.
     pub(crate) identities: BTreeMap<String, IdentitySchema>,
-    /// The idempotency keys of the calls whose stored responses this session has already asked the
-    /// supervisor to discard. Avoids repeating those requests.
+    /// The idempotency keys that this session has already acknowledged, to avoid duplicate
+    /// requests. An acknowledgement lets the supervisor discard a call's stored response.
     acknowledge: Mutex<HashSet<String>>,
     /// Whether the session has been used since the last idle check.
     is_used: AtomicBool,
@@ -167,8 +166,8 @@ impl Sessions {
 
     /// Sets the members from which missing plugins are downloaded.
     pub(crate) fn borrow_from(&self, lenders: Arc<dyn PluginPeers>) {
-        // If several members run in one process, each calls this method. They share a plugin
-        // directory, so the first member's peers are sufficient and later calls are ignored.
+        // Only the first call takes effect. Members that run in the same process share a plugin
+        // directory, so a single list of peers is enough.
         let _ = self.lenders.set(lenders);
     }
 

@@ -22,9 +22,9 @@ pub(crate) struct StoredObject {
     pub(crate) is_tainted: bool,
     /// The idempotency key of the call that produced this state.
     ///
-    /// The plugin supervisor keeps a copy of each response until the result is known to be
-    /// persisted. An engine that loads this record has that proof, and uses the key to release the
-    /// copy.
+    /// The plugin supervisor keeps each call's response until the result has been persisted. When
+    /// an engine loads this record from the persisted state, it sends the key to let the supervisor
+    /// discard the response.
     #[prost(string, tag = "5")]
     pub(crate) key: String,
     /// The [`Realm`](crate::realm::Realm) (region, project or account) that the provider targeted
@@ -49,15 +49,14 @@ pub(crate) struct StoredObject {
     pub(crate) identity_schema_version: i64,
 }
 
-/// Blocks the replacement of an object after a failed call. The block is lifted when the resource's
-/// configuration or the provider changes.
+/// Prevents automatic retries from replacing an object after a failed call. Applies until the
+/// resource's configuration or the provider changes.
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct ReplaceGuard {
-    /// A digest of the provider's executable and the resource's configuration at the time of the
-    /// failure. Changing either of them allows automatic replacement again.
+    /// A digest of the provider executable and resource configuration that the failed call used.
+    /// Automatic replacement is blocked while this digest still matches.
     ///
-    /// After a failed provisioner, the value is `*`, which blocks automatic replacement regardless
-    /// of such changes.
+    /// After a failed provisioner, the value is `*`, which always matches.
     #[prost(string, tag = "1")]
     pub(crate) request: String,
     /// The failure, as it is reported to the operator.

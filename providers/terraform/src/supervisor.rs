@@ -31,6 +31,6 @@ pub(crate) const LAUNCH_SUBCOMMAND: &str = "launch-provider-keeper";
 /// The hidden subcommand that runs the supervisor of a provider plugin.
 pub(crate) const SUPERVISE_SUBCOMMAND: &str = "keep-provider";
 
-/// The hidden subcommand that executes a provider plugin, after arranging for it to be killed when
-/// its supervisor exits.
+/// The hidden subcommand that executes a provider plugin. Ensures that the plugin is killed when
+/// the supervisor exits.
 pub(crate) const START_SUBCOMMAND: &str = "start-provider";

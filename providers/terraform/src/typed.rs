@@ -43,9 +43,8 @@ pub fn configuration(
 
 struct ConfigBuilder<'a> {
     unknown: &'a [PropertyPath],
-    /// The Terraform types of the top-level arguments for which the schema does not fix a type. The
-    /// JSON values cannot express these types, such as list versus set, so the types are passed
-    /// separately.
+    /// The concrete Terraform types of dynamically typed top-level arguments. Passed separately
+    /// because JSON cannot distinguish a list from a set, for example.
     types: Option<&'a Json>,
     found: Vec<Diagnostic>,
 }

@@ -22,7 +22,8 @@ pub use malformed::Malformed;
 pub(crate) use number::number_text;
 pub(crate) use order::stored_order;
 
-/// The JSON encoding of types that schemas and dynamic values use, such as `["list","string"]`.
+/// Converts Terraform types to and from their JSON encoding, such as `["list","string"]`. Schemas
+/// and dynamic values use this encoding.
 pub trait TypeExt: Sized {
     /// Parses a type.
     fn from_json(json: &[u8]) -> Result<Self, Malformed>;
@@ -80,8 +81,8 @@ pub trait ValueExt: Sized {
     /// is the same as any other unknown value.
     fn is_same(&self, other: &Self) -> bool;
 
-    /// Returns the entry `name`. The result is unknown if `self` is unknown, and null if the entry
-    /// is missing. In both cases the result has no type.
+    /// Returns the entry `name`. Returns an untyped unknown if `self` is unknown, and an untyped
+    /// null if the entry is missing.
     fn part(&self, name: &str) -> &Self;
 }
 

@@ -92,7 +92,7 @@ pub enum Nesting {
     List = 2,
     Set = 3,
     Map = 4,
-    /// A single block that is never null. Not valid for attributes.
+    /// A single block that is never null. Nested attributes cannot use this mode.
     Group = 5,
 }
 

@@ -45,9 +45,9 @@ impl WorkingDirectory {
             return Self::resolve(host_dir, wanted);
         };
         let resolved = sandbox.as_user(|| match Self::existing(wanted.to_owned()) {
-            // If `wanted` does not exist, run the plugin in an empty directory instead. Other
-            // errors, such as denied access, must fail the call. The plugin's files may still exist
-            // then, but in an empty directory the plugin would report them as deleted.
+            // Fall back to an empty directory only if `wanted` does not exist. After another error,
+            // such as denied access, the plugin's files may still exist. Falling back would make
+            // the plugin wrongly report them as deleted.
             Err(error) if error.kind() == io::ErrorKind::NotFound => {
                 Self::resolve(&user.home, wanted)
             }

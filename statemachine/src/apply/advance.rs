@@ -131,9 +131,9 @@ impl ApplyContext<'_> {
         {
             let edges = self.set_desired(id, &name, None, revision, ConsentScope::Submission);
             if let Some(resource) = self.state.stack(id).names.get(&name).copied() {
-                // Record the user's request to delete or abandon the stack as the cause of this
-                // removal. Do so even if an earlier change had removed the resource from the
-                // template and its deletion is still pending.
+                // Attribute the removal to the user's request to delete or abandon the stack. This
+                // overrides the cause of any deletion that is still pending from an earlier
+                // template change.
                 self.set_cause(resource, Origin::Submission);
                 if abandons {
                     self.enqueue(resource);

@@ -194,10 +194,10 @@ impl ApplyContext<'_> {
         if chunk_position.is_some() && !traits.is_chunkable() {
             return Err(AssignRejection::NotInChunk(ChunkRejection::CannotProbe));
         }
-        // An instance can be deleted only after its dependents. Normally, dependents that come
-        // earlier in the same batch count as already deleted. Do not allow that with
-        // `deletion_policy: retain`, because such an object must never receive a delete call. Once
-        // its dependents are really gone, the instance is only removed from the state.
+        // An instance must wait until its dependents are deleted. Normally, its delete call can
+        // follow theirs in the same batch. An instance with `deletion_policy: retain` must never
+        // get a delete call, so keep it out of the batch. That instance is simply removed from the
+        // state once its dependents are gone.
         let is_spared =
             self.state.has(Feature::ChunksSpareRetained) && is_retained(self.state, owner);
         let covered = |requirer| !is_spared && chunk.deletes.contains(&requirer);

@@ -1,4 +1,4 @@
-//! Starts programs as the user of a namespace.
+//! Starts programs as the Unix user that is configured for a namespace.
 
 use std::collections::BTreeMap;
 use std::os::unix::fs::fchown;

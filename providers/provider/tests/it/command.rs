@@ -305,8 +305,8 @@ async fn unrecorded_lost_create_is_absent_only_if_host_bound() {
         probe(&provider, &call, COMMAND, aim).await,
         Observed::absent()
     );
-    // This host has no record of running the command. With `host_bound` unset, the command may have
-    // run on another host, so the probe can no longer conclude that the object is absent.
+    // Now allow for the command having run on another host. The lack of a local record then no
+    // longer proves that the object is absent.
     call.ctx.host_bound = false;
     let failure = failed_probe(&provider, &call, COMMAND, aim).await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell);

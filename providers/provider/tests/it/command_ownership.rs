@@ -196,8 +196,8 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
         matches!(absent, Observed::Absent { because: Some(_) }),
         "{absent:?}"
     );
-    // With `host_bound` unset, the create could have run on any host. This host's records then
-    // cannot show whether that create produced the directory, so the probe must fail.
+    // If the create may have run on another host, local records cannot show who created the
+    // directory. The probe must fail.
     let mut elsewhere = host.call("2", 5);
     elsewhere.ctx.host_bound = false;
     let failure = failed_probe(&provider, &elsewhere, COMMAND, aim).await;
@@ -296,8 +296,9 @@ async fn successor_conflict_reports_predecessor_id() {
     let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
     let successor = host.call("2", 2);
     let applied = create(&provider, &successor, COMMAND, &wanted).await;
-    // The replacement conflicts with the old instance's directory. The conflict must include the
-    // old physical id, so that the state machine can find the old instance and delete it first.
+    // The old instance's directory is in the way. The `Conflict` result must report that
+    // directory's physical id, so that the state machine can find the old instance and delete it
+    // first.
     assert!(
         matches!(&applied, Ok(Applied::Conflict { physical_id, .. }) if *physical_id == made.physical_id),
         "{applied:?}"
@@ -347,8 +348,8 @@ async fn tainted_object_from_first_release_is_not_deleted() {
         Ok(Applied::Deleted)
     );
     assert!(is_untouched(&path));
-    // Delete again with the same stored state, but this time the instance is not tainted. Its
-    // create therefore succeeded and it owns the directory, so the directory must be removed.
+    // Repeat the delete for an instance that is not tainted. Such an instance was created
+    // successfully and owns the directory, so the directory must be removed.
     assert_eq!(
         delete(&provider, &host.call("1", 3), COMMAND, &left).await,
         Ok(Applied::Deleted)

@@ -182,8 +182,8 @@ async fn manual_edit_is_reported_per_property_and_repaired() {
     assert!(diff.contains("mode: \"0640\" is \"0666\""), "{diff}");
     assert!(diff.contains("mark: \"cluster-1\" is \"none\""), "{diff}");
     assert_eq!(observed.made.private, made.private);
-    // With the prior properties available, the diff shows both contents. Redaction is the caller's
-    // responsibility.
+    // Given the last applied properties, the diff shows the expected and the actual text instead of
+    // digests. Redaction is the caller's responsibility.
     let observed = expect_present(read_with_properties(&files, &call, &made, &wanted).await);
     assert_eq!(
         format_differences(&observed)[0],

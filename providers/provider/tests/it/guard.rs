@@ -443,8 +443,8 @@ async fn exec_failure_is_permanent_and_has_no_effect() {
         failure.message.starts_with("cannot run") && failure.message.contains("No such file"),
         "{failure}"
     );
-    // Exit code 126 conventionally means "cannot execute". This command does start, and exits with
-    // 126 itself, so the failure must be an ordinary transient failure.
+    // Exit code 126 conventionally means "cannot execute". A command that starts and then exits
+    // with 126 must not be mistaken for a command that could not start.
     let failure = create(
         &provider,
         &host.call("2", 1),
@@ -456,9 +456,9 @@ async fn exec_failure_is_permanent_and_has_no_effect() {
     assert_eq!(failure.class, FailureClass::Transient);
 }
 
-/// Simulates `sudo`: the command switches to root, so the unprivileged guard cannot kill it. The
-/// guard gets the setuid and setgid capabilities, which the command inherits, so the test needs no
-/// setuid binary.
+/// Simulates `sudo`: the command switches to root, so its unprivileged guard process cannot kill
+/// it. To avoid needing a setuid binary, the test lets the command inherit `CAP_SETUID` and
+/// `CAP_SETGID` from the guard.
 #[tokio::test]
 async fn unkillable_command_is_reported_and_keeps_instance_locked() {
     use std::os::unix::fs::PermissionsExt;

@@ -1,5 +1,7 @@
-//! Tests that secrets never appear in process arguments, or in the host directory if an encryption
-//! key is set. Unencrypted records and processes started by an earlier release must keep working.
+//! Tests that secrets never appear in process arguments. With an encryption key, they must not
+//! appear in the host directory either.
+//!
+//! Unencrypted records and processes started by an earlier release must keep working.
 
 use std::collections::HashSet;
 use std::fs;
@@ -221,7 +223,8 @@ async fn plaintext_records_are_readable_after_adding_key() {
     let ([record], [_]) = (&records[..], &printed[..]) else {
         panic!("expected one plaintext record and one plaintext output file");
     };
-    // Simulate a record written by another member on this host that has no encryption key.
+    // Simulate a plaintext record from a second member, which shares this host but has no
+    // encryption key.
     let of_another = record.with_file_name("0".repeat(32));
     fs::copy(record, &of_another).unwrap();
     host.seals = keys(&host);
@@ -403,7 +406,8 @@ async fn process_from_earlier_release_keeps_running_until_restart() {
         .expect("the file should stay readable for the old supervisor");
     assert_eq!(order["environment"][0], json!(["PASSWORD", SECRET]));
 
-    // After a restart, the current release supervises the process and encrypts its specification.
+    // Restarting the process replaces the old release's supervisor, so the stored settings can now
+    // be encrypted.
     let prior = crate::support::prior(&made);
     assert!(
         provider

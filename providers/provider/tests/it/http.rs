@@ -29,7 +29,7 @@ struct FakeApi {
     calls: Vec<String>,
     /// A response to return for the next request, without executing it.
     fail_before: Option<Response>,
-    /// A response to return for the next request, after executing it.
+    /// If set, the next request takes effect but gets this response instead of the normal response.
     fail_after: Option<Response>,
     hangs: bool,
 }
@@ -259,9 +259,8 @@ async fn lost_create_is_probed_by_resending_idempotency_key() {
         .await
         .unwrap();
 
-    // To learn whether an interrupted create succeeded, the probe sends the create request again. A
-    // rejection proves nothing, because the server may be rejecting a duplicate of the first
-    // request's object.
+    // The probe resends the create request to learn whether the first attempt succeeded. A
+    // rejection is inconclusive: the server may be refusing to create the same object twice.
     for status in [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY] {
         api.lock().unwrap().fail_before = Some(status.into_response());
         let failure = failed_probe(&provider, &host.call("2", 4), HTTP, aim).await;
@@ -334,8 +333,8 @@ async fn lost_create_with_unknown_body_is_found_without_resending() {
     .await;
     assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
 
-    // Without a `find` request, the only way to probe is to send the create again. Part of the body
-    // is unknown here, so the provider must give up without sending any request.
+    // Without `find`, the probe would have to resend the create request. That is impossible with an
+    // incomplete body, so the probe must fail without contacting the server.
     wanted.remove("find");
     let calls = api.lock().unwrap().calls.len();
     let failure = failed_probe(
@@ -398,7 +397,7 @@ async fn inconclusive_probe_never_reports_absent() {
         assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
     }
     // Make the search by ownership tag return two objects, as a server that ignores the filter
-    // would. The probe cannot tell which object it created, so it must fail.
+    // would. Either could be the result of the interrupted create, so the probe must fail.
     let tagged = object_properties(&url);
     for id in ["1", "2"] {
         let object = json!({"id": id, "tag": "cluster-1"});
@@ -458,7 +457,8 @@ async fn error_statuses_are_classified_and_retry_after_is_honoured() {
 
     let date = httpdate::fmt_http_date(SystemTime::now() + Duration::from_secs(1800));
     let failure = refused(StatusCode::SERVICE_UNAVAILABLE, Some(&date)).await;
-    // A proxy can return 503 after the backend has accepted the request, so the outcome is unknown.
+    // `Retry-After` may be a date. The outcome of a 503 is unknown, because a proxy can return that
+    // status after the backend has accepted the request.
     assert!(failure.retry_after.unwrap() > Duration::from_secs(1700));
     assert_eq!(
         (failure.class, failure.verdict),

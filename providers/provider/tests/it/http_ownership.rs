@@ -1,6 +1,5 @@
 //! Tests that `Anneal::Http` never replaces or deletes an object that has another owner. The
-//! provider must distinguish such an object from an object that it created itself but received no
-//! response for.
+//! provider must still recognize its own object if the response to the create was lost.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
@@ -21,8 +20,8 @@ use serde_json::{Value, json};
 
 const HTTP: &str = "Anneal::Http";
 
-/// A fake REST API that stores objects by path. Names are not unique, and each idempotency key is
-/// bound to a single payload and effect.
+/// A fake REST API that stores objects by path. Names are not unique. A request takes effect only
+/// once per idempotency key, and reusing a key with a different body is an error.
 #[derive(Default)]
 struct FakeSite {
     objects: BTreeMap<String, Value>,
@@ -358,9 +357,9 @@ async fn resent_create_keeps_its_original_payload() {
     create(&provider, &host.call("1", 1), HTTP, &wanted)
         .await
         .unwrap_err();
-    // Probe from another host, which resends the create. That host does not know the fencing token
-    // in the original body, so it sends a different body under the same idempotency key. The server
-    // rejects the mismatch, so the probe cannot tell whether the object exists.
+    // A probe resends the create request. Another host cannot reproduce the original body, because
+    // it does not know the value of `{token}`. The server rejects a different body under the same
+    // idempotency key, so the probe is inconclusive.
     let elsewhere = Host::new();
     let failure = failed_probe(
         &provider,
@@ -388,8 +387,8 @@ async fn resent_create_keeps_its_original_payload() {
 #[tokio::test]
 async fn invalid_id_pointer_prevents_create() {
     let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
-    // Values that come from other resources cannot be checked during validation, so they are
-    // checked at call time.
+    // Template validation cannot check values that come from other resources, so `create` and the
+    // probe must check the pointers too.
     for more in [
         json!({"id": "id"}),
         json!({"find": {"path": "?name=web", "items": "items"}}),

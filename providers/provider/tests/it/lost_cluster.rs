@@ -20,8 +20,8 @@ fn companion() -> Companion {
     }
 }
 
-/// Like `Host::call`, but the provider call appears to come from a different cluster. Only the
-/// instance id differs.
+/// Like `Host::call`, but simulates a call from another cluster by changing the instance id's
+/// prefix.
 fn foreign_cluster_call(host: &Host, instance: &str) -> Call {
     let mut call = host.call(instance, 1);
     call.ctx.instance_id = format!("lost{}", call.ctx.instance_id);
@@ -94,9 +94,8 @@ async fn command_object_is_adopted_through_its_read_script() {
     let deleted = delete(&provider, &call, COMMAND, &made).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
     assert!(!Path::new(&path).exists());
-    // A `read` script that always succeeds does not prove that an object exists. The search for
-    // objects of the previous cluster must therefore find nothing, and the new cluster creates the
-    // resource again.
+    // This `read` script succeeds whether or not an object exists, so its success must not count as
+    // finding a leftover object. The new cluster creates the resource again instead.
     let blind = values(json!({"create": "true", "read": "true"}));
     assert_eq!(
         find_leftover(&provider, &call, COMMAND, &blind).await,

@@ -313,9 +313,8 @@ async fn create_completes_when_health_check_passes() {
     })
     .await;
 
-    // The test serves the health endpoint, so the port does not belong to the supervised process.
-    // In that situation, the provider trusts a passing check only after seeing the check fail. Let
-    // the check fail first.
+    // Let the health check fail before it succeeds. The provider requires this sequence when the
+    // port belongs to another process, which here is the test itself.
     let wanted = health(json!({"http": url, "timeout_seconds": 3600}));
     let before = polls.load(Ordering::SeqCst);
     let becomes_healthy = async {
@@ -345,8 +344,8 @@ async fn create_completes_when_health_check_passes() {
         json!({"tcp": format!("localhost:{port}")}),
         json!({"command": "true"}),
     ] {
-        // These health checks pass even before the process starts, so passing proves nothing. The
-        // provider then waits until the process has stayed up for `timeout_seconds`. Keep that wait
+        // These checks succeed whether or not the process is running. The provider therefore falls
+        // back to waiting until the process has stayed up for `timeout_seconds`. Keep that wait
         // short.
         probe["timeout_seconds"] = json!(1);
         let call = host.call("health-2", 1);

@@ -1,4 +1,4 @@
-//! Tests that a health check does not pass because a different process is listening on the port.
+//! Tests that a health check is not fooled by another process listening on the same port.
 
 use std::fs;
 use std::net::TcpListener;
@@ -151,8 +151,8 @@ async fn script_check_counts_only_after_old_process_exits() {
     let creating = create(&servers.provider, &call, PROCESS, &wanted);
     let handover = async {
         // The old process still listens on the port and responds to the new process's health
-        // checks. Those responses must not make the new process count as ready. Let several checks
-        // pass to verify this.
+        // checks. Wait for several checks, to verify that those responses do not make the new
+        // process count as ready.
         eventually_async("the check has run repeatedly", async || {
             servers.check_count() > 5
         })

@@ -111,7 +111,7 @@ async fn exit_of_process_or_supervisor_is_reported_immediately() {
     notifications.until_notified(&calls[1]).await;
     assert!(!is_running(&made[1].attributes["pid"].to_string()));
 
-    // An exit while no engine is watching is reported to the next watcher.
+    // If a process exits while no watcher is running, the next watcher reports the exit.
     watching.abort();
     assert!(watching.await.unwrap_err().is_cancelled());
     kill(&made[2].attributes["pid"]);

@@ -20,8 +20,8 @@ const FILE: &str = "Anneal::File";
 const PROCESS: &str = "Anneal::Process";
 const UID: &str = "61101";
 
-/// Returns a host that other users can enter, with a file that only root can reach. Returns `None`
-/// unless the test runs as root.
+/// Creates a test `Host` with a world-readable directory. Only root can access the file
+/// `private/inner/key` in that directory. Returns `None` unless the test runs as root.
 fn shared_host() -> Option<Host> {
     let mut host = Host::with_unique_cluster();
     host.dir = tempfile::tempdir_in("/tmp").unwrap();

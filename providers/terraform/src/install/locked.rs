@@ -149,8 +149,8 @@ impl Search {
         }
     }
 
-    /// Downloads and installs the newest version that satisfies `constraint`. Tries each of the
-    /// provider's registry addresses in turn, and stops at the first address that a server knows.
+    /// Downloads and installs the newest version that satisfies `constraint`. Tries the provider's
+    /// registry addresses in order until the provider is found.
     async fn download(&self, constraint: &Constraint) -> Result<(), Error> {
         let _fetching = FETCHING.lock().await;
         for source in self.sources() {

@@ -43,7 +43,7 @@ pub struct ModuleClient {
 }
 
 impl ModuleClient {
-    /// Reads the CLI configuration that the environment `variables` select.
+    /// Loads the Terraform CLI configuration, using `variables` as the process environment.
     pub fn of_environment(variables: &BTreeMap<OsString, OsString>) -> Result<Self, Error> {
         let services = Settings::read(variables)?.services;
         Ok(Self { services })
@@ -57,7 +57,7 @@ impl ModuleClient {
         Ok(releases.map(|release| release.version).collect())
     }
 
-    /// Returns the source address of the package of a module version.
+    /// Returns the address from which to download `version` of `module`.
     pub async fn location(
         &mut self,
         host: &str,

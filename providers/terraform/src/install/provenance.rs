@@ -1,8 +1,8 @@
 //! Records which archives an unpacked package came from.
 //!
 //! A lock file can list the hash of a package's zip archive (`zh:`) or of its unpacked files
-//! (`h1:`). A lock file from another platform often has only the archive hash for this platform.
-//! With this record, the package can be checked against that hash after the archive is deleted.
+//! (`h1:`). A lock file generated on macOS, for example, often has only the `zh:` hash of the Linux
+//! package. This record allows checking that hash after the archive has been deleted.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;

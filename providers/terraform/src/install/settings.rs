@@ -51,7 +51,7 @@ pub(super) enum InstallMethod {
     Folder(PathBuf),
     /// A mirror server (`network_mirror`).
     Mirror(Url),
-    /// The registry in the provider's address (`direct`).
+    /// The provider's origin registry. Terraform calls this installation method `direct`.
     Registry,
 }
 

@@ -87,8 +87,8 @@ impl ProviderSources {
         Ok(places)
     }
 
-    /// Creates sources that consist only of Anneal's plugin directory and `folders`. No server is
-    /// queried.
+    /// Creates a provider search path of Anneal's plugin directory followed by `folders`. No server
+    /// is queried.
     pub fn in_folders(host_dir: &Path, folders: impl IntoIterator<Item = PathBuf>) -> Self {
         let own = host_dir.join(INSTALL_DIR);
         let folders = std::iter::once(own).chain(folders);

@@ -23,7 +23,8 @@ pub(super) enum Value {
     /// An unquoted boolean or number, in source form.
     Word(String),
     List(Vec<Self>),
-    /// A block body. Each label is represented as a nested block, as in JSON.
+    /// A block body. Labels become nested blocks, so `host "a" { ... }` is parsed as `host { a {
+    /// ... } }`.
     Block(Vec<Item>),
 }
 

@@ -24,7 +24,8 @@ pub(super) fn map_entries(original: &Value, replace: impl Fn(&str, &Value) -> Va
     }
 }
 
-/// Replaces each object in the value of a nested block type or nested attribute.
+/// Applies `replace` to each object in `value`. Depending on `nesting`, `value` is a single object
+/// or a collection of objects.
 pub(super) fn map_objects(
     nesting: Nesting,
     value: &Value,

@@ -135,7 +135,8 @@ impl Violations<'_> {
         );
     }
 
-    /// Checks the objects of a nested attribute whose configuration is known and not null.
+    /// Checks the planned value of a nested attribute, which holds an object or a collection of
+    /// objects. The configured value must be known and not null.
     fn objects(
         &mut self,
         at: &PropertyPath,

@@ -53,10 +53,9 @@ fn attribute(schema: &Attribute, prior: &Value, config: &Value) -> Value {
         };
     };
     if config.is_null() {
-        // The configuration leaves this attribute unset. A computed attribute then normally keeps
-        // its prior value. However, the prior value may have nested attributes that only a user can
-        // set. That means that the user has removed the attribute from the configuration, so drop
-        // the whole value.
+        // A computed attribute that is not configured normally keeps its prior value. The exception
+        // is an attribute that the user configured earlier and has now removed. Detect that case by
+        // checking the prior value for nested attributes that only a user can set.
         let was_configured = schema.optional && has_configured_values(*nesting, attributes, prior);
         let keeps_prior = schema.computed && !was_configured;
         return if keeps_prior {

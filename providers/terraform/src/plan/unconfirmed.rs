@@ -10,7 +10,7 @@
 use crate::schema::Block;
 use crate::value::{Type, Value, ValueExt as _, list_of};
 
-/// The states involved in an update that returned an error.
+/// The object's prior, planned and returned states for an update that failed.
 pub(crate) struct FailedUpdate<'a> {
     /// The prior state that was sent to the provider.
     pub(crate) prior: &'a Value,
@@ -19,18 +19,17 @@ pub(crate) struct FailedUpdate<'a> {
     pub(crate) planned: Option<&'a Value>,
     /// The state that the provider returned along with the error.
     pub(crate) returned: &'a Value,
-    /// Set if an earlier update failed too, so that the object's state was already uncertain. The
-    /// first value assumes that the earlier update had no effect. The second assumes that it
-    /// succeeded.
+    /// If the previous update also failed, the two states that it may have left behind: `[not
+    /// applied, applied]`.
     pub(crate) earlier: Option<[&'a Value; 2]>,
 }
 
 impl FailedUpdate<'_> {
-    /// Returns the two states that the object may have after the failed update.
+    /// Returns the two states that the object may have after the failed update, as `(not applied,
+    /// applied)`.
     ///
-    /// The first is the state to store, which assumes that the planned changes had no effect. The
-    /// second is the unconfirmed state, which assumes that they were applied, or `None` if both
-    /// states are equal.
+    /// The first is stored as the object's state, and the second as its unconfirmed state. The
+    /// second is `None` if both are equal.
     pub(crate) fn split(&self, block: &Block) -> (Value, Option<Value>) {
         let mut state = self.returned.entries().clone();
         let mut unconfirmed = state.clone();
@@ -50,8 +49,8 @@ impl FailedUpdate<'_> {
         distinct(Value::object(state), Value::object(unconfirmed))
     }
 
-    /// Returns `true` if the provider reports a planned change to the attribute `name` as done,
-    /// although the update failed. Such a change may not have reached the remote object.
+    /// Returns `true` if the state returned with the error includes a planned change to the
+    /// attribute `name`. The update failed, so that change may not have reached the remote object.
     ///
     /// Always `false` for the id and for values that the provider generated during the call, which
     /// can be trusted.
@@ -67,10 +66,8 @@ impl FailedUpdate<'_> {
         name != "id" && was_planned && !self.returned.part(name).is_same(prior)
     }
 
-    /// Returns the other value that the attribute `name` may have, besides `stored`.
-    ///
-    /// After an earlier failed update, the attribute may have either its old or its new value.
-    /// Returns `None` if no earlier update failed, or if those two values are equal.
+    /// If an earlier failed update left the attribute `name` with two possible values, returns the
+    /// value that differs from `stored`. Otherwise, returns `None`.
     fn earlier_doubt(&self, name: &str, stored: &Value) -> Option<&Value> {
         let [one, other] = self.earlier?.map(|state| state.part(name));
         let differing = [one, other].into_iter().find(|it| !it.is_same(stored));
@@ -98,12 +95,10 @@ pub(crate) fn still_unconfirmed(before: [&Value; 2], refreshed: [&Value; 2]) -> 
 
 /// Builds the prior state from which to plan the retry of a failed update.
 ///
-/// After the failure, the object may be in either of two states. `state` assumes that the update
-/// had no effect, and `unconfirmed` assumes that the update succeeded.
-///
-/// The retry must write every uncertain value, but a provider writes only values that differ from
-/// the prior state. So wherever `state` already equals `planned`, the result uses the value from
-/// `unconfirmed`.
+/// Suppose that an update from A (`state`) to B (`unconfirmed`) failed, so the actual value may be
+/// either. If the user now wants A again (`planned`), the provider would see no change and skip the
+/// write. To force the write, the result uses the value from `unconfirmed` wherever `state` equals
+/// `planned`.
 pub(crate) fn prior_for_retry(
     of: &Type,
     state: &Value,

@@ -53,9 +53,9 @@ impl Router {
             }
             LostProvisioning::Failed(cause) => cause,
         };
-        // The probe must return an object, so that the object can be marked as tainted. A built-in
-        // type such as `terraform_data` builds that object from the create's properties. If those
-        // properties are no longer known, pass an empty map instead.
+        // A built-in type such as `terraform_data` returns an object only if given properties. An
+        // object is needed to record the taint, so pass an empty map if the properties are no
+        // longer known.
         let none = Values::new();
         let fallback = is_builtin(&ctx.config).then_some(&none);
         let aim = Some(Aim {
@@ -86,9 +86,9 @@ impl Provider for Router {
     }
 
     fn is_same_place(&self, made_under: &Json, now: &Json) -> bool {
-        // The location has definitely changed only if both configurations set the region, project
-        // or account, to different values. If only one of them sets such a key, assume no change
-        // here. `resolve_target` later reads the object to find out.
+        // Report a change only for conflicting values, such as two different regions. If only one
+        // configuration sets the region, project or account, `resolve_target` decides later by
+        // reading the object.
         !Realm::from_config(made_under).contradicts(&Realm::from_config(now))
     }
 

@@ -77,7 +77,8 @@ pub(super) async fn read(ctx: &CallContext) -> Result<Option<Progress>, Failure>
     Ok(Some(progress.unwrap_or(Progress::Started)))
 }
 
-/// Removes the record of every call for whose key `is_needed` returns `false`.
+/// Removes the call records that are no longer needed. `is_needed` receives each call's idempotency
+/// key.
 pub(crate) fn remove_unneeded(host_dir: &Path, is_needed: &dyn Fn(&str) -> bool) -> io::Result<()> {
     let entries = match fs::read_dir(host_dir.join(DIRECTORY)) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => return Ok(()),

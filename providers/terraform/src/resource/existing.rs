@@ -1,4 +1,4 @@
-//! Finds existing objects by imported state, by id or by resource identity.
+//! Finds an existing object, given its id, its resource identity or its imported Terraform state.
 
 use anneal_provider::{Failure, FailureClass};
 use serde_json::Value as Json;
@@ -22,9 +22,9 @@ impl Resource<'_> {
         object.map_err(|reason| self.refused(&reason))
     }
 
-    /// Reads the stored object with this provider configuration, and returns `true` if the result
-    /// is definitely the same object. An unrelated object could have the same name, so either a
-    /// globally unique attribute or all stored values must match.
+    /// Returns `true` if this provider configuration definitely reaches the object that `stored`
+    /// describes, and not an unrelated object with the same name. Either a globally unique
+    /// attribute or all stored values must match.
     pub(crate) async fn reaches_stored_object(
         &self,
         stored: &StoredObject,
@@ -36,10 +36,9 @@ impl Resource<'_> {
         };
         let is_set = |name| known.part(name).as_str().is_some_and(|it| !it.is_empty());
         let mut changes = differences(&self.schema.block, &known, &found.state).into_iter();
-        // Decide whether the provider found the stored object or a different object. A globally
-        // unique attribute settles this, and `verify_same_object` has already compared such
-        // attributes. Without such an attribute, require all stored values to match. Ignore stored
-        // nulls, because the first read after a create fills in many of them.
+        // If the object has a globally unique attribute, `verify_same_object` has already proved
+        // the match. Otherwise, compare all stored values. Ignore stored nulls, because the first
+        // read after a create fills in many of them.
         Ok(UNIQUE_ATTRIBUTES.into_iter().any(is_set) || changes.all(|(_, was, _)| was.is_null()))
     }
 
@@ -52,8 +51,8 @@ impl Resource<'_> {
         stored: &StoredObject,
     ) -> Result<bool, Failure> {
         let mut known = self.load_stored(stored).await?;
-        // Read without the stored resource identity. Otherwise, a provider that finds a different
-        // object would fail with an identity mismatch instead of returning that object.
+        // Omit the resource identity, which would make the provider fail on finding a different
+        // object. This function must return `false` in that case, not an error.
         known.identity = None;
         let Some(found) = self.refresh(&known).await? else {
             return Ok(false);
@@ -68,8 +67,8 @@ impl Resource<'_> {
         &self,
         mut known: ExistingObject,
     ) -> Result<Result<ExistingObject, String>, Failure> {
-        // Read without the stored resource identity. Otherwise, a provider that finds a different
-        // object would fail with an identity mismatch instead of returning that object.
+        // Omit the resource identity, which would make the provider fail on finding a different
+        // object. The checks below detect and explain a mismatch instead.
         let identity = known.identity.take();
         let before = known.state.to_json();
         let Some(mut object) = self.refresh(&known).await? else {

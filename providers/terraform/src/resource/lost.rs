@@ -289,7 +289,7 @@ impl Resource<'_> {
     }
 }
 
-/// Builds a resource identity from the attributes of `config` that have the same names. Returns
+/// Builds a resource identity by looking up each of `attributes` in `config` by name. Returns
 /// `None` if a required attribute is unset or all attributes are null.
 fn identity_of(attributes: &[IdentityAttribute], config: &Value) -> Option<(Type, Value)> {
     let mut types = BTreeMap::new();

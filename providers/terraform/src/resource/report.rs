@@ -74,8 +74,8 @@ impl Resource<'_> {
                 found: secret(),
             });
         }
-        // Do not plan for a tainted object. Planning from its state may fail, and the object must
-        // be reported regardless.
+        // Skip planning for a tainted object. Planning from its state may fail, which would prevent
+        // the read from reporting that the object exists.
         if let Some(properties) = properties.filter(|_| !object.is_tainted) {
             let config = self.config(properties, &[])?;
             let planned = self.plan(Some(&object), config).await?;

@@ -49,10 +49,9 @@ impl Resource<'_> {
             (None, Some(error)) if object.state.is_null() => {
                 return Err(provider_failure(self.provider(), error));
             }
-            // The provider reported a successful create, but returned an inconsistent state. Do not
-            // report an ordinary failure, because the engine would delete the object and retry. An
-            // unknown outcome makes the engine probe instead. The probe (`lost_create`) records the
-            // object and blocks its automatic replacement.
+            // The create succeeded but returned an inconsistent state. After an ordinary failure,
+            // the engine would delete the object and retry. Report an unknown outcome instead, so
+            // that `lost_create` records the object and blocks its automatic replacement.
             (None, None) => return Err(Failure::unknown_outcome(class, message)),
             (None, Some(_)) => object.is_tainted = true,
             (Some(before), _) if object.state.is_null() => {

@@ -36,10 +36,9 @@ impl Resource<'_> {
                 unconfirmed: still_unconfirmed(before, [&found.state, &other.state]),
                 ..found
             }),
-            // The object was read twice: with its state from before the failed update, and with the
-            // state that the update would have produced. At most one read found the object, so use
-            // that result. This can happen if the update changes an attribute by which the provider
-            // locates the object.
+            // Use whichever read found the object, if any. The failed update may have changed an
+            // attribute that locates the object, such as its name. Only one of the two candidate
+            // states then leads to the object.
             (found, other) => found.or(other),
         })
     }
@@ -64,9 +63,8 @@ impl Resource<'_> {
         }
         let config = planned.config.clone();
         let retry = self.plan_from(&prior, Some(object), config).await?;
-        // Prefer the `retry` plan, which also rewrites the values that a failed update left
-        // uncertain. Fall back to the original plan if `retry` requires a replacement. Mere
-        // uncertainty does not justify replacing the object.
+        // The `retry` plan repeats the writes that the failed update may have missed. Use that plan
+        // unless it requires a replacement, which mere uncertainty does not justify.
         Ok(if retry.requires_replace.is_empty() {
             retry
         } else {

@@ -74,8 +74,8 @@ impl<'s> Members<'s> {
     }
 }
 
-/// Converts a path into a collection to a path into one of its elements, by dropping the leading
-/// index or key. Returns `steps` unchanged if `nesting` is not a collection.
+/// Drops the leading index or key from `steps`, so that `[0].name` becomes `name`. Returns `steps`
+/// unchanged if `nesting` is not a collection.
 pub(super) fn into_item(nesting: Nesting, steps: &[Step]) -> &[Step] {
     match nesting {
         Nesting::List | Nesting::Set | Nesting::Map => steps.get(1..).unwrap_or(&[]),

@@ -1,11 +1,11 @@
 //! Writes the files that record apply calls, atomically and durably.
 //!
-//! A call's file first holds a *claim*, which names the supervisor that runs the call. The response
-//! later replaces the claim.
+//! Each call has a file. While the call runs, the file holds the supervisor's name (a *claim*). The
+//! response later replaces the claim.
 //!
-//! A call uses engine capacity while it waits for the disk, so this module minimizes flushes. Each
-//! claim is a hard link to a file that is already on disk, and concurrent calls share a single
-//! flush of the directory.
+//! Waiting for the disk reduces the engine's throughput, so this module minimizes flushes. All
+//! claims of a supervisor are identical, so the content is written once and hard-linked for each
+//! call. Concurrent calls also share a single flush of the directory.
 
 use std::ffi::OsStr;
 use std::fs::{self, File};
@@ -24,8 +24,8 @@ pub(super) struct CallFiles {
     dir: PathBuf,
     /// The bytes that mark a call file as claimed by this supervisor. The same for every call.
     claim: Vec<u8>,
-    /// A file that contains the bytes of `claim`. To record that it runs a call, the supervisor
-    /// creates the call's file as a hard link to this file.
+    /// The on-disk copy of `claim`, which identifies this supervisor. The file is written once and
+    /// then hard-linked into `dir` for each new call.
     claim_path: PathBuf,
     claim_written: OnceCell<()>,
     directory_flush: GroupCommit,
@@ -42,8 +42,8 @@ impl CallFiles {
         }
     }
 
-    /// Records that this supervisor runs a call, by durably creating the call's file `name` with
-    /// the supervisor's name as its content. Fails if the file exists.
+    /// Durably records that this supervisor is running a call. Creates the file `name`, whose
+    /// content identifies the supervisor. Fails if the file exists.
     pub(super) async fn claim(&self, name: &str) -> io::Result<()> {
         let path = self.dir.join(name);
         let write_claim = || self.write(self.claim_path.clone(), self.claim.clone(), false);

@@ -27,10 +27,9 @@ use super::serve::unavailable_status;
 use crate::connection::call;
 use crate::digest::digest;
 
-/// Each apply call is recorded in a file whose first byte is one of these three tags. `CLAIM_TAG`
-/// means that the call has no response yet, and is followed by the name of the supervisor that runs
-/// the call. `PLAINTEXT_TAG` and `SEALED_TAG` are followed by a plaintext and an encrypted
-/// response.
+/// The first byte of a call's file identifies the remaining content: the supervisor's name while
+/// the call is running (`CLAIM_TAG`), a plaintext response (`PLAINTEXT_TAG`), or an encrypted
+/// response (`SEALED_TAG`).
 const CLAIM_TAG: u8 = b'k';
 const PLAINTEXT_TAG: u8 = b'o';
 const SEALED_TAG: u8 = b's';
@@ -80,7 +79,8 @@ fn file_name(key: &str) -> String {
     }
 }
 
-/// Removes the stored response of every call for whose key `is_needed` returns `false`.
+/// Removes the stored responses that are no longer needed. `is_needed` receives each call's
+/// idempotency key.
 ///
 /// # Errors
 ///
@@ -213,9 +213,8 @@ impl CallStore {
                     None => {}
                 }
             }
-            // No supervisor is running the call, so either the call was lost or it has just
-            // finished. Read the call's file again, and report a loss only if the file is
-            // unchanged.
+            // No supervisor is running the call. The call may have just finished and written its
+            // response, so read the file again before reporting the call as lost.
             if self.local_calls(&name).is_none() && self.stored(&name)? == Some(stored) {
                 return Ok(outcome_response(State::Answered, lost_call_record()));
             }

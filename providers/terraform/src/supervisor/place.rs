@@ -4,7 +4,7 @@
 //! |---|---|
 //! | `terraform/keepers/NAME/lock` | locked while the supervisor runs |
 //! | `terraform/keepers/NAME/socket` | the supervisor's socket |
-//! | `terraform/keepers/NAME/claim` | the file that the supervisor's running calls link to |
+//! | `terraform/keepers/NAME/claim` | the supervisor's name, hard-linked for each running call |
 //! | `terraform/keepers/NAME/provider/` | directory for the plugin's socket |
 //! | `terraform/calls/KEY` | an apply call and later its response (see [`super::calls`]) |
 //!

@@ -44,8 +44,8 @@ pub struct Lifetime {
 impl Default for Lifetime {
     fn default() -> Self {
         Self {
-            // The engine gives up on a failing action after 15 s of retries. Allow a restart sooner
-            // than that, so that a retry can reach a new process with renewed credentials.
+            // Must be shorter than the 15 s for which the engine retries a failing action. The
+            // plugin can then restart with renewed credentials before the retries run out.
             min: Duration::from_secs(5),
             // A restart makes the plugin reread its credentials. 15 minutes is the shortest
             // lifetime of the temporary credentials that AWS STS issues.

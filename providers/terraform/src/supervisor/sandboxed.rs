@@ -34,17 +34,17 @@ pub(super) fn enter(executable: &Path, directory: &Path) -> io::Result<Command> 
             Some(user.gid),
         )?;
         let file = File::open(executable)?;
-        // Switching users clears the parent-death signal, which kills the plugin when its
-        // supervisor exits. `Command` would switch only after that signal has been set, so switch
-        // here instead.
+        // Switch users now, before the parent-death signal is set, because switching clears that
+        // setting. `Command::uid` would switch too late, and the plugin would outlive its
+        // supervisor.
         let (uid, gid) = (Uid::from_raw(user.uid), Gid::from_raw(user.gid));
         set_thread_groups(&[])?;
         set_thread_res_gid(gid, gid, gid)?;
         set_thread_res_uid(uid, uid, uid)?;
         if !executable.exists() {
-            // The namespace's user cannot reach the executable by its path, for example because it
-            // is under root's home directory. Run the executable through the descriptor that was
-            // opened before switching users.
+            // The new user cannot access the executable's path, which may be under root's home
+            // directory, for example. Run the executable through the descriptor that was opened
+            // before switching users.
             fcntl_setfd(&file, FdFlags::empty())?;
             command = Command::new(format!("/proc/self/fd/{}", file.into_raw_fd()));
         }

@@ -184,8 +184,8 @@ impl Supervisor {
                     tokio::spawn(current.retire(permit));
                     return Ok(slot.insert(successor).guard());
                 }
-                // The new process failed to start, so keep using the old one. If it no longer works
-                // either, the caller sees its errors.
+                // The new process failed to start, so keep using the old process. If that process
+                // is broken too, the caller sees the errors.
                 Err(_) => current.postpone_restart(),
             }
         }

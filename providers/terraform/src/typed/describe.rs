@@ -88,8 +88,8 @@ fn blocks(name: &str, nested: &NestedBlock) -> PropertySchema {
     property
 }
 
-/// Returns `true` if a whole property must be marked as secret because it contains a secret. This
-/// is necessary when the `nested` schema lists no keys that could be marked individually.
+/// Returns `true` if the property contains a secret but has no fixed keys to mark individually. The
+/// whole property must then be marked as secret.
 fn hides_keys(nested: Option<&Nested>, has_secrets: bool) -> bool {
     has_secrets && matches!(nested, None | Some(Nested::EachOf(_)))
 }

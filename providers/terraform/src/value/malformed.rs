@@ -7,7 +7,7 @@ use anneal_provider::{PropertyPath, Step};
 /// A type, schema or value that cannot be decoded or encoded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Malformed {
-    /// The path of the invalid part.
+    /// The location of the problem within the value.
     pub path: PropertyPath,
     /// A description of the problem.
     pub message: String,

@@ -95,9 +95,8 @@ pub(super) fn from_float(float: f64) -> Option<String> {
 pub(super) fn exact_float(canonical: &str) -> Option<f64> {
     let (_, fraction) = canonical.split_once('.')?;
     let float: f64 = canonical.parse().ok()?;
-    // A float with n binary digits after the point has exactly n decimal digits after the point. So
-    // first check that the float has at most `places` binary digits there, which means that
-    // printing it involves no rounding. Then compare the printed text with the original.
+    // The conversion is exact if the float prints as the original text without rounding. Printing
+    // with `places` decimals involves no rounding exactly when `float * 2^places` is an integer.
     let places = fraction.len();
     let shifted = float * 2_f64.powi(i32::try_from(places).ok()?);
     (shifted.fract() == 0.0 && format!("{float:.places$}") == canonical).then_some(float)

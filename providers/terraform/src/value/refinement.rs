@@ -11,7 +11,7 @@ use super::encode::{done, write_number};
 /// The MessagePack extension type of an unknown value that has refinements: known facts such as
 /// "not null".
 pub(super) const EXTENSION: i8 = 12;
-/// Maximum size of a payload that providers accept.
+/// Maximum encoded size of an unknown value's refinements that providers accept.
 const PAYLOAD_MAX_BYTES: usize = 1024;
 /// A string that is unknown during planning can have a known prefix, such as `https://`. This is
 /// the maximum length of that prefix when sent to a provider. Longer prefixes are shortened.

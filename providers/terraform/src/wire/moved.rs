@@ -5,7 +5,8 @@ use prost::Message;
 
 use super::{Diagnostic, DynamicValue, RawState};
 
-/// A request to convert a stored object, possibly of another provider's type.
+/// A request to convert an object's state to another resource type. The source type may belong to a
+/// different provider.
 #[derive(Clone, PartialEq, Message)]
 pub struct MoveResourceStateRequest {
     #[prost(string, tag = "1")]

@@ -47,7 +47,8 @@ impl PluginPeers for FakePeers {
     }
 }
 
-/// Returns the provider builds that another host would offer for the given versions.
+/// Installs `versions` of `acme/box` on a separate test host, and returns the builds selected on
+/// that host.
 async fn chosen_elsewhere(versions: &[&str]) -> Vec<SelectedProvider> {
     let other = Host::new();
     for version in versions {

@@ -178,8 +178,8 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Replacing, message);
     }
 
-    /// Emits an event that explains why an instance is deleted before its dependents. `detached`
-    /// lists those dependents. Does nothing if the list is empty.
+    /// Emits an event that explains why instance `id` is deleted while the instances in `detached`
+    /// still depend on it. Does nothing if `detached` is empty.
     fn emit_delete_before_create(&mut self, id: InstanceId, detached: &[InstanceId]) {
         let Some(first) = detached.first() else {
             return;
@@ -224,9 +224,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the record of the change that a new provider call will attempt.
+    /// Returns the `EffectRow` to record before a provider call starts.
     ///
-    /// A retry of the same change reuses the existing record, so the provider receives the same
+    /// A retry of the same change reuses the existing row, so the provider receives the same
     /// idempotency key.
     fn effect_for_attempt(
         &self,
@@ -266,10 +266,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the host to record for a provider call, or `None` unless `outlives_engine` is set.
-    ///
-    /// Such a call keeps running if its engine dies, and its result is then available only on that
-    /// host.
+    /// Returns the engine's host if `outlives_engine` is set, that is, if the provider call keeps
+    /// running after the engine dies. The call's result is then available only on that host.
     fn call_host(&self, item: &AssignItem, outlives_engine: bool) -> Option<Text> {
         let engine = self.state.engines.get(&item.engine.member);
         let engine = engine.filter(|_| outlives_engine);

@@ -19,8 +19,8 @@ pub(crate) struct Host {
     pub(crate) seals: Seals,
 }
 
-/// The context of a provider call in a test. The test plays the engine, and sets the expiry time of
-/// the call's lease through `lease`.
+/// The context of a provider call in a test. The test uses `lease` to set when the engine's lease
+/// expires.
 pub(crate) struct Call {
     pub(crate) ctx: CallContext,
     pub(crate) lease: watch::Sender<BootTime>,
@@ -228,7 +228,7 @@ pub(crate) fn expect_present(observed: Observed) -> Found {
     }
 }
 
-/// Formats each difference as `path: desired is found`.
+/// Formats each difference with the desired value first, as in `mode: "0640" is "0666"`.
 pub(crate) fn format_differences(found: &Found) -> Vec<String> {
     found
         .differences

@@ -117,7 +117,8 @@ pub(crate) fn packed(version: &str, program: &str) -> Vec<u8> {
     zip(&[("LICENSE.txt", "free"), (&name, program)])
 }
 
-/// Writes an archive of `acme/box` into `folder`, in the packed layout.
+/// Writes a zip archive of `acme/box` into `folder`, at the path that a Terraform filesystem mirror
+/// uses.
 pub(crate) fn put_packed(folder: &Path, version: &str, platform: &str, bytes: &[u8]) -> PathBuf {
     let dir = folder.join("registry.terraform.io/acme/box");
     fs::create_dir_all(&dir).unwrap();
