@@ -41,7 +41,7 @@ fn removed_message(context: &Context) -> String {
     )
 }
 
-/// The state of this member's entry in the locally known membership.
+/// Whether the local copy of the Raft membership lists this member with its current address.
 enum Registration {
     Current,
     NotListed,
@@ -81,8 +81,9 @@ async fn until_removed(context: &Context, identity: &mut Identity) {
                 if last_leader_contact.elapsed() > REMOVAL_CHECK_DELAY =>
             {
                 last_leader_contact = Instant::now();
-                // If this member's admission was never confirmed, its log entry may have been lost,
-                // so ask to join again. Otherwise, set `moves` to ask only for an address update.
+                // Normally, ask only for an address update (`moves`). But if the cluster never
+                // confirmed that this member joined, the log entry that added it may have been
+                // lost, so ask to join again.
                 let moves = identity.standing() != Standing::Joins;
                 enlist_via_peers(context, identity, moves).await
             }
@@ -98,8 +99,8 @@ async fn until_removed(context: &Context, identity: &mut Identity) {
 /// The outcome of a registration attempt.
 #[derive(PartialEq, Eq)]
 enum EnlistOutcome {
-    /// The registration is unconfirmed, but no peer reported this member as removed. A successful
-    /// request shows up later in the Raft membership.
+    /// The attempt may or may not have succeeded. If it did, the change will appear in the Raft
+    /// membership.
     Pending,
     /// The member was removed from the cluster.
     Removed,

@@ -147,9 +147,9 @@ pub(super) async fn check_with_peers(
                 // is still running.
                 tracing::error!("{}", duplicate_cluster_message(&new_member_address));
             }
-            // All peers have been contacted, so report a rolled-back data directory now. This error
-            // was postponed in case another peer reported a duplicate process with this member's
-            // id, which is more useful.
+            // All peers have been contacted. If any of them showed that the data directory was
+            // rolled back, fail now. This error is reported last because `AlreadyRunning`, which a
+            // later peer could cause, is more useful to the operator.
             return rolled_back.map_or(Ok(()), |error| Err(MemberError::RolledBack(error)));
         }
         let responses = next.into_iter().map(async |address| {
@@ -230,7 +230,8 @@ pub(super) fn already_running_message(member_id: u64, address: &str) -> String {
     format!("member {member_id} is already running at {address}")
 }
 
-/// Exchanges rosters with all other members until this member stops.
+/// Exchanges rosters with all other members until this member stops. A roster lists each member's
+/// last known address and acknowledged Raft state.
 pub(super) async fn run(context: Context) {
     tokio::select! {
         () = context.stop.cancelled() => {}
@@ -371,9 +372,9 @@ async fn try_exchange(
                 return Err(status.message().into());
             }
             Ok(peer) if descends_from(&peer.cluster_id, &own.cluster_id) => {
-                // The peer's cluster was restored or recovered from this cluster. The two must
-                // never manage the same resources. Stop this member if the new cluster has been
-                // resumed, or if this cluster has no leader.
+                // The peer belongs to a copy of this cluster, created by a restore or recovery. The
+                // original and the copy must never manage the same resources. Stop this member if
+                // the copy has been resumed, or if the original has no leader.
                 if is_resumed(replica.channels(), &address).await || !wait_for_leader(context).await
                 {
                     let why = left_behind_message(&address);
@@ -439,8 +440,8 @@ pub(super) fn root_cause(status: &Status) -> String {
     text
 }
 
-/// Returns the warning to log when this cluster is still running, although a second cluster has
-/// been restored or recovered from its files.
+/// Returns the warning that a restored or recovered copy of this cluster is running alongside the
+/// original.
 fn duplicate_cluster_message(new_member_address: &str) -> String {
     format!(
         "{new_member_address} belongs to a restored copy of this cluster, and only one of the \

@@ -32,8 +32,8 @@ pub struct Attribution {
 }
 
 impl Attribution {
-    /// Identifies a cluster member as the caller, for a request that the member initiates itself
-    /// instead of forwarding for a client.
+    /// Attributes a request to a cluster member. Used for the member's own requests, not for client
+    /// requests that it forwards.
     pub(crate) fn for_member(authenticated: String) -> Arc<Self> {
         Arc::new(Self {
             authenticated,
@@ -98,8 +98,8 @@ pub fn with_attribution<F: Future>(
 /// Records the author name that the client supplied in the current request.
 pub fn set_claimed_author(by: &str) {
     let _ = ATTRIBUTION.try_with(|attribution| {
-        // Skip requests that another member forwarded, which have no `source_ip`. The forwarding
-        // member has already included the author name in the identity that it sent.
+        // Do not record the name for a forwarded request, which has no `source_ip`. The member that
+        // forwarded the request has already included the name in the caller's identity.
         if attribution.source_ip.is_some() && !by.is_empty() {
             let mut claimed = attribution
                 .claimed

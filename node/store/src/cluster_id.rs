@@ -4,8 +4,9 @@
 //! becomes `OLD_ID.FIRST`, where `FIRST` is the first resource instance ID that the new cluster
 //! allocates, in hexadecimal.
 //!
-//! The new ID tells members of the old and new cluster apart. `FIRST` also reveals which cluster
-//! created a given instance, so external objects can keep their original cluster ID.
+//! The new ID tells members of the old and new cluster apart. Instances with an ID below `FIRST`
+//! predate the new cluster, so their external objects can keep the cluster ID that they were
+//! created with.
 
 use anneal_statemachine::id::InstanceId;
 

@@ -1,11 +1,11 @@
-//! Logging macros that keep all events of a member below the target `anneal_node`.
+//! Logging macros that give all events of a member a target that starts with `anneal_node`.
 //!
-//! Operators select events with filters such as `ANNEAL_LOG=anneal_node::dispatch=debug`, which must
-//! not depend on how the code is divided into crates. The macros therefore replace the crate name in
-//! the default target: an event in `anneal_runtime::dispatch` has the target
+//! Operators select events with filters such as `ANNEAL_LOG=anneal_node::dispatch=debug`, which
+//! must not depend on how the code is divided into crates. The macros therefore replace the crate
+//! name in the default target: an event in `anneal_runtime::dispatch` has the target
 //! `anneal_node::dispatch`. A leading `target: "…"` argument overrides the target.
 //!
-//! The crates below `anneal-node` have no dependency on `tracing`, so they cannot bypass the macros.
+//! The subcrates of `anneal-node` do not depend on `tracing`, so they cannot bypass the macros.
 
 pub use tracing;
 

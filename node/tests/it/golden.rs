@@ -203,8 +203,8 @@ fn insert_unknown_field(message: &mut DynamicMessage, n: &mut usize) -> bool {
     })
 }
 
-/// Asserts that decoding fails with an unknown field at any nesting position. Returns the number of
-/// positions tested.
+/// Inserts an unknown field into the message and each nested message in turn, and asserts that
+/// decoding fails every time. Returns the number of positions tested.
 fn assert_rejects_unknown_fields<T: Debug>(
     message: &str,
     bytes: &[u8],

@@ -403,8 +403,8 @@ async fn cooldown_starts_when_scaling_ends() {
     stack
         .apply(&patch(&json!({ "delay": 4, "cooldown": 3 })))
         .await;
-    // No cooldown is active, so this signal scales the group immediately. A stack update starts a
-    // cooldown only for groups created through the Heat API, and this group was not.
+    // This signal scales the group immediately. The stack update above started no cooldown, because
+    // that happens only for groups created through the Heat API.
     stack.signal("more").await;
     stack.wait_for(3, "converged").await;
     // The first signal was sent more than 3 s ago, but the cooldown began only when scaling ended.

@@ -242,8 +242,8 @@ async fn command_above_feature_level_is_not_proposed() {
     let text = refused.to_string();
     assert!(text.contains("anneal cluster upgrade"), "{text}");
 
-    // Raising the feature level is itself a command, but is allowed at level 0 because the first
-    // release already supports it.
+    // The command that raises the feature level is not rejected at level 0, because even the first
+    // release supports that command.
     eventually_async("the level is raised", async || {
         member.replica().raise_level().await.ok()
     })

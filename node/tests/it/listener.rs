@@ -60,7 +60,7 @@ async fn member_is_serving_only_while_it_has_a_leader() {
         })
         .await;
     }
-    // The remaining voter has no quorum and soon loses its leader.
+    // Stop one of the two voters. Without a quorum, the cluster soon has no leader.
     first.shutdown().await.unwrap();
     eventually_async("the member stops serving", async || {
         (health(second.address()).await == ServingStatus::NotServing).then_some(())
@@ -173,9 +173,9 @@ async fn call_addressed_to_another_member_is_rejected() {
     let is_wrong_member =
         |status: &tonic::Status| status.message().contains("this is member 1 of cluster");
     assert!(is_wrong_member(&refused), "{refused}");
-    // The check of the target member applies only to forwarded client requests. A direct request
-    // names no target and reaches argument validation. A forwarded request that names another
-    // member is rejected.
+    // A forwarded client request names the member that it is meant for, and any other member
+    // rejects it. A direct request skips that check, so the empty request below fails only at
+    // argument validation.
     let mut clients = StacksClient::new(channel(member.address()).await);
     let direct = clients.pause(StackVerbRequest::default()).await;
     assert_eq!(direct.unwrap_err().code(), Code::InvalidArgument);

@@ -170,7 +170,8 @@ async fn membership_changes_preserve_quorum() {
         .expect("promoting a voter should succeed");
     until_voters(first.replica(), 2).await;
 
-    // Demoting the leader first transfers leadership. The new leader then performs the demotion.
+    // When asked to demote itself, the leader only transfers leadership. The request must then be
+    // repeated on the new leader.
     let moved = first.replica().demote(own).await;
     let Err(MembershipError::NotLeader(Some(leader))) = moved else {
         panic!("{moved:?}")

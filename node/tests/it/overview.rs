@@ -65,7 +65,8 @@ impl Fixture {
         timeout(TIMEOUT, held).await.expect(description);
     }
 
-    /// Waits for the cache to expire, then returns the revision and resource count of the overview.
+    /// Waits until the cached overview of `stack` expires, then requests the overview again.
+    /// Returns its revision and resource count.
     async fn request_overview(&self, stack: StackId) -> (u64, u64) {
         let _pinned = inspect::pin(&self.overviews, stack);
         self.wait_until("layout should expire", async || {
@@ -108,8 +109,8 @@ async fn large_stack_is_prefetched_after_significant_growth() {
     fixture.converge("before", 0..230).await;
     wait_for_prefetch(before, 3).await;
 
-    // Overfill the cache with other stacks. The layout of `before` must stay cached until that
-    // stack is deleted.
+    // Overfill the cache with other stacks. The entry for the stack named `before` must stay cached
+    // until that stack is deleted.
     for other in (1000..).take(2 * inspect::CAPACITY) {
         inspect::pin(&fixture.overviews, StackId(other));
     }

@@ -92,8 +92,9 @@ async fn new_credential_keeps_object_and_new_location_replaces_it() {
     change(Verb::Patch, "parameters: { key: third }").await;
     assert_eq!(world.take_calls(), []);
 
-    // Changing the provider's location from `main` to `side` replaces the object. The delete must
-    // still use `main` and the last credential for `main`, which is `third`.
+    // Change both the provider's location (`main` to `side`) and its credential (`third` to
+    // `fourth`), which replaces the object. The old object must be deleted with the old location
+    // and credential.
     change(Verb::Update, &template("side", "fourth", "b")).await;
     let moved = [
         ("create", provider_config("side", "fourth")),

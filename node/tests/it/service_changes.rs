@@ -199,7 +199,8 @@ async fn oversized_change_is_staged_and_committed_atomically() {
     let stack = world.up_and_converge("large", &values(12_000)).await;
     assert_eq!(stack.counts.unwrap().settled, 12_000);
     assert_eq!(stack.revision, 1);
-    // Removing all resources but one is also a single revision.
+    // Removing 11,999 resources is another oversized change, and must likewise add only one
+    // revision.
     let stack = world.up_and_converge("large", &values(1)).await;
     assert_eq!((stack.counts.unwrap().total, stack.revision), (1, 2));
 }

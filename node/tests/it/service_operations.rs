@@ -38,7 +38,8 @@ async fn converges(world: &TestServer, reply: v1::ChangeReply) -> Box<v1::Stack>
     world.wait_converged("web", &reply).await
 }
 
-/// Submits an update that only sets `parameters` and clears `clear`, keeping the rest of the stack.
+/// Submits an update that sets `parameters` and unsets the parameters named in `clear`. The rest of
+/// the stack is unchanged.
 async fn update(
     world: &TestServer,
     parameters: &[(&str, &str)],
@@ -516,7 +517,7 @@ async fn nested_resource_reports_aggregate_status_of_children() {
     ];
     assert_eq!(statuses(&shown().await), expected);
 
-    // Make the condition of `sometimes` false, which removes it from the listing. The other
+    // Disable the conditional resource `sometimes`, which removes it from the listing. The other
     // resources then show `update` as their last action.
     let reply = change(&[("more", "false")]).await;
     world.wait_converged("web", &reply).await;

@@ -596,9 +596,11 @@ async fn namespace_watch_reports_leftovers_of_deleted_stack() {
         .await
         .unwrap();
     until_event(&mut watch, "deleted").await;
-    // Now report an object after the stack was deleted. Anneal brings the stack back to track that
-    // object, and emits `id_kept`. As soon as an engine has checked the object, the stack and its
-    // events disappear again. The watch races with that removal, so retry until the watch wins.
+    // Simulate a create result that arrives after the stack was deleted. Anneal temporarily
+    // restores the stack to track the created object, and emits an `id_kept` event.
+    //
+    // Once an engine has checked the object, the stack and its events are removed again. That can
+    // happen before the watch starts, so retry until the watch sees the event.
     for _ in 0..50 {
         let cursor = Cursor::through(world.member.replica().progress().1);
         late(created.instance + 1, "/third").await.unwrap();

@@ -80,7 +80,8 @@ async fn propose_until_stopped(
     }
 }
 
-/// Returns whether both members have the same row for every proposer.
+/// Returns whether both members have the same engine registrations. Each of the `PROPOSERS` tasks
+/// registers its own fake engine.
 fn have_same_state(one: &Member, other: &Member) -> bool {
     let of = |member: &Member| {
         member.replica().read(|state| {

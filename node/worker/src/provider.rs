@@ -256,8 +256,9 @@ impl Provider for WorkerProvider {
         &self.schemas
     }
 
-    /// Defines when two equal physical ids refer to the same object. Workers choose their own ids,
-    /// which may not be unique, so the resource types and properties must be equal too.
+    /// Returns the scope within which a physical id is unique. Workers choose their own ids, so
+    /// unrelated objects may share an id. Equal ids therefore identify the same object only if the
+    /// resource type and properties are also equal.
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         match request.instance.properties {
             Some(properties) => IdScope::Shared {

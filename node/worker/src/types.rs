@@ -148,9 +148,9 @@ pub(super) fn schema(declared: &proto::Type) -> Result<TypeSchema, String> {
     schema.capabilities.cancellable = true;
     if !declared.reads {
         // After an interrupted call, Anneal normally reads the object to learn the outcome. The
-        // worker cannot read this type, so the call is repeated instead. A repeated call has side
-        // effects, so it must be ordered like the original action and must not overlap with related
-        // actions.
+        // worker cannot read this type, so the call is repeated instead. Unlike a read, a repeated
+        // call has side effects. Tell the scheduler, so that it applies the original action's
+        // ordering rules and runs no related action at the same time.
         schema.capabilities.finds = When::Never;
     }
     Ok(schema)

@@ -12,8 +12,8 @@ use anneal_terraform::FileAccess;
 /// `filebase64sha256`, take up to 250 MB.
 const MAX_FILE_BYTES: u64 = 256 << 20;
 
-/// The command for which expressions are evaluated. The phase decides whether functions such as
-/// `timestamp` and `uuid` return a real value or an unknown value.
+/// The phase in which expressions are evaluated. Determines whether functions such as `timestamp`
+/// and `uuid` return a real value or an unknown value.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Phase {
     /// The configuration is only being validated. The functions `timestamp`, `plantimestamp`,
@@ -38,7 +38,8 @@ pub struct LocalHost {
 }
 
 impl LocalHost {
-    /// Creates a host that resolves relative paths from `directory`, the root module's directory.
+    /// Creates the environment for evaluating functions. Relative paths are resolved from
+    /// `directory`, the root module's directory.
     pub fn new(directory: impl Into<PathBuf>, phase: Phase) -> Self {
         Self {
             directory: directory.into(),
@@ -56,9 +57,9 @@ impl LocalHost {
         self
     }
 
-    /// Makes the configuration's functions see the root module at the absolute path `directory`,
-    /// although its files are stored elsewhere. `abspath` returns paths under `directory`, and
-    /// reading such a path reads the corresponding real file.
+    /// Makes the root module appear to be at the absolute path `directory`. For example, with
+    /// `/app`, `abspath("a")` returns `/app/a`, and `file("/app/a")` reads `a` from the module's
+    /// real directory.
     #[must_use]
     pub fn with_reported_directory(mut self, directory: impl Into<String>) -> Self {
         self.reported_directory = Some(directory.into());

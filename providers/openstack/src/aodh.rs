@@ -232,9 +232,10 @@ impl ResourceType for Alarm {
     }
 
     async fn leftovers(&self, call: &Call<'_>, _properties: &Values) -> Result<Leftovers, Failure> {
-        // Adoption recognizes an object by its generated name. Alarm types have no `name` property,
-        // so adoption looks for that name in the description. Return each matching alarm with its
-        // description set to its name plus its ownership tag.
+        // Adoption recognizes an object by the name that Anneal generated for it. Templates cannot
+        // name an alarm, and for such types adoption expects the generated name in `description`.
+        // Aodh stores it in `name`, so copy it into the `description` of each returned alarm, in
+        // front of the ownership tag.
         let labelled = |mut alarm: Value| {
             let name = alarm["name"].as_str()?;
             let description = alarm["description"].as_str()?;

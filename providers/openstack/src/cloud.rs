@@ -78,7 +78,8 @@ impl Cloud {
         })
     }
 
-    /// Returns a future that waits out any pause on reads that a 429 or 503 response has caused.
+    /// Returns a future that completes once reads are allowed. Reads are paused after a 429 or 503
+    /// response.
     fn after_backoff(self: &Arc<Self>) -> impl Future<Output = ()> + use<> {
         let cloud = Arc::clone(self);
         async move { cloud.backoff.wait().await }
@@ -178,9 +179,9 @@ pub(crate) fn format_names(names: &[String]) -> String {
     names.join(", ")
 }
 
-/// Returns `project PROJECT, region REGION`, which is saved with each object as
-/// [`ObjectRecord::place`](crate::object::ObjectRecord::place). The format must not change, because
-/// older engines (release `4b966fbe`) compare the exact string.
+/// Formats a project and region, for example as `project 1f3a, region RegionOne`. The string is
+/// saved with each object as [`ObjectRecord::place`](crate::object::ObjectRecord::place). The
+/// format must not change, because older engines (release `4b966fbe`) compare the exact string.
 pub(crate) fn description(project: Option<&str>, configured_region: Option<&str>) -> String {
     format!(
         "project {}, region {}",

@@ -87,8 +87,11 @@ async fn common_fields(
     Ok(body)
 }
 
-/// Compares a declared property with the object being imported. Descriptions are truncated to make
-/// room for the ownership tag, so two descriptions match if they are equal after truncation.
+/// Compares the template's value of the property `name` with its value on the object being
+/// imported.
+///
+/// For `description`, both values are truncated first, because Anneal truncates descriptions to
+/// make room for the ownership tag.
 async fn compare(
     kind: &dyn ResourceType,
     call: &Call<'_>,

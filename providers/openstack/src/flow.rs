@@ -430,8 +430,8 @@ impl Flow<'_> {
         Ok(())
     }
 
-    /// Returns whether a change to `property` could force a replacement, but cannot be detected
-    /// from `object` because the service does not report the property's value.
+    /// Returns whether `property` meets two conditions: changing it may force a replacement, and
+    /// the service does not report its current value in `object`.
     fn is_hidden(&self, object: &Value, property: &str) -> bool {
         let known = self.call.schema.property(property);
         known.is_some_and(|known| known.update == OnChange::Depends)
@@ -488,9 +488,9 @@ impl Flow<'_> {
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };
-        // The caller plans to update an object that Anneal does not manage, so no `ObjectRecord`
-        // holds its last applied properties. Read the object by ID and compare it directly with the
-        // declared properties.
+        // An update without an `ObjectRecord` targets an object that was created outside Anneal. No
+        // previously applied properties are known, so read the object by ID and compare it directly
+        // with the template.
         if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && record.is_none())
             && let Some(properties) = aim.properties
         {
@@ -534,9 +534,9 @@ impl Flow<'_> {
     }
 
     fn drifted(&self, object: &Value, record: &ObjectRecord) -> Vec<PropertyDifference> {
-        // Find the properties that were applied with a non-default value, by comparing with an
-        // empty property map. Only these are checked for drift. The others count as undeclared, so
-        // users may change them outside Anneal.
+        // Check drift only for properties that were applied with a non-default value. Users may
+        // change the others outside Anneal. An empty map means "all defaults", so a diff against it
+        // yields the properties to check.
         let declared = record.changed(self.call.schema, &Values::new());
         let is_declared = |name: &str| declared.iter().any(|path| path.top() == Some(name));
         let differs = |(name, before): (&String, &Value)| {

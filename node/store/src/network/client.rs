@@ -45,7 +45,8 @@ const OPEN_TIMEOUT: Duration = Duration::from_secs(2);
 /// Without the delay, Raft would retry immediately, because its own backoff applies only once a
 /// stream is open.
 const REOPEN_DELAY: Duration = Duration::from_millis(50);
-/// Caps the reopen delay at 0.8 s, so that a recovered member is contacted promptly.
+/// How many times `REOPEN_DELAY` may double after consecutive failures. The longest delay is thus
+/// 0.8 s, so a member that comes back online is contacted promptly.
 const MAX_REOPEN_DOUBLINGS: u32 = 4;
 
 /// Factory for the Raft connections from this member to its peers.

@@ -62,7 +62,7 @@ pub fn connect_admission(
     Ok(AdmissionClient::new(channel))
 }
 
-/// Searches for a reachable member of the given cluster that has a leader, and returns its address.
+/// Returns the address of a reachable member that belongs to `cluster_id` and knows of a leader.
 pub async fn find_member_with_leader(
     channels: &Channels,
     cluster_id: &str,

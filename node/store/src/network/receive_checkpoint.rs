@@ -28,8 +28,8 @@ const MAX_QUEUED_PARTS: usize = 4;
 pub(crate) struct ReceivedCheckpoint {
     /// Metadata supplied by the sender.
     pub(crate) head: SnapshotHead,
-    /// Staging directory with the files, re-encrypted with this member's keys if encryption is
-    /// enabled.
+    /// Temporary directory that holds the checkpoint's files. If encryption is enabled, the files
+    /// have been re-encrypted with this member's keys.
     pub(crate) staging: Staging,
     /// The last applied log position, as stored in the checkpoint's files. Its log ID matches the
     /// ID that the sender announced in `head`.

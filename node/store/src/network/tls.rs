@@ -28,8 +28,8 @@ use super::{certificate::Identity, roles::CertificateRoles};
 const HTTP2: &[u8] = b"h2";
 const HTTP1: &[u8] = b"http/1.1";
 
-/// The result of verifying a peer's certificate. In both cases, the peer has proven that it holds
-/// the private key.
+/// The result of verifying a peer's certificate. Even if the certificate is invalid, the peer has
+/// proven that it holds the private key.
 #[derive(Clone, Debug)]
 pub enum PeerCertificate {
     /// The certificate is signed by a trusted CA and is currently valid.
@@ -63,8 +63,7 @@ pub struct TlsError {
 #[derive(Clone)]
 pub struct Tls {
     files: TlsFiles,
-    /// Whether certificates that specify no role are accepted as member and administrator
-    /// certificates.
+    /// Whether a certificate that specifies no role gets both member and administrator access.
     any_certificate: bool,
     loaded: Arc<RwLock<Arc<LoadedCertificates>>>,
     /// Digests of revoked certificates, according to this member's replica.

@@ -147,8 +147,8 @@ impl ApplyBatch<'_> {
     /// Records that a stack was removed at the log entry `index`. A client that reads the
     /// namespace's events can then detect that the stack's events are missing.
     ///
-    /// Also deletes those events, unless `is_retained` is set. That flag means that a record of the
-    /// deleted stack is kept. The events then stay until they expire or the record is removed.
+    /// The stack's events are normally deleted too. If a record of the deleted stack is retained
+    /// (`is_retained`), they stay until they expire or that record is removed.
     fn record_stack_removal(
         &mut self,
         stack: StackId,

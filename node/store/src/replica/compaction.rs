@@ -73,13 +73,11 @@ pub(super) async fn run(replica: Replica, limits: LogLimits) {
     }
 }
 
-/// Returns whether to allow another checkpoint request.
+/// Returns whether another checkpoint may be requested. Since the last request, either a new
+/// checkpoint must have appeared, for any reason, or `CHECKPOINT_RETRY_DELAY` must have passed.
 ///
-/// `checkpoint` is the log index of the newest checkpoint. `last_request` is `(newest checkpoint
-/// index, time)` as of the previous request.
-///
-/// A request is allowed once `CHECKPOINT_RETRY_DELAY` has passed or a new checkpoint exists. That
-/// checkpoint need not be the result of the previous request.
+/// `checkpoint` is the log index of the newest checkpoint. `last_request` holds the value of
+/// `checkpoint` and the time when the last request was made.
 fn is_due(last_request: Option<(u64, Instant)>, checkpoint: u64, now: Instant) -> bool {
     last_request.is_none_or(|(before, at)| {
         before != checkpoint || now.duration_since(at) >= CHECKPOINT_RETRY_DELAY
@@ -99,9 +97,9 @@ mod tests {
             !is_due(last_request, 100, now),
             "the requested checkpoint is still being built"
         );
-        // The newest checkpoint has moved from index 100 to 200, so a new request is allowed at
-        // once. The previous request may never be served, because Raft ignores requests while it
-        // builds a checkpoint.
+        // Raft has built a checkpoint at index 200 on its own. Raft ignores requests while it
+        // builds a checkpoint, so the last request may have been dropped. A new request is
+        // therefore allowed at once.
         assert!(is_due(last_request, 200, now));
         assert!(is_due(last_request, 100, now + CHECKPOINT_RETRY_DELAY));
     }

@@ -11,9 +11,9 @@ use std::{
 use super::{Replica, machine::AppliedState};
 use crate::digest::Digests;
 
-/// Multiplied by the number of members, gives the average interval at which a member requests its
-/// peers' state digests. The rate of requests that each member receives thus does not grow with the
-/// cluster.
+/// How long a member waits between polls of its peers' state digests, per member of the cluster.
+/// For example, the interval is 2.5 s with five members. Scaling the interval keeps the request
+/// rate on each member from growing with the cluster.
 const POLL_INTERVAL_PER_MEMBER: Duration = Duration::from_millis(500);
 
 /// The state digests reported by one member.
@@ -202,7 +202,8 @@ fn newest_digest_index(state: &AppliedState) -> Option<u64> {
     state.digests.all().keys().next_back().copied()
 }
 
-/// Periodically compares digests with the other members, whenever a new digest is available.
+/// Periodically compares digests of the replicated state with the other members. Skips a round if
+/// this member has no new digest.
 pub(super) async fn run(replica: Replica) {
     let mut compared = None;
     loop {
@@ -239,8 +240,9 @@ pub(super) async fn run(replica: Replica) {
 mod tests {
     use super::*;
 
-    /// Builds reports for members numbered from 1, of which the first `voters` are voters. Each
-    /// digest is for index 256, and 0 means that the member has not reached that index.
+    /// Builds a report for each element of `digests`, which is that member's state digest at log
+    /// index 256. A digest of 0 means that the member has not reached that index. Members are
+    /// numbered from 1, and the first `voters` of them are voters.
     fn digest_reports(digests: &[u64], voters: u64) -> Vec<DigestReport> {
         let reports = (1..).zip(digests).map(|(member, digest)| DigestReport {
             member,

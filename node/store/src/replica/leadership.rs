@@ -26,8 +26,8 @@ pub struct Leadership {
     pub id: LeadershipId,
     /// Local time at which the leadership began.
     pub since: Instant,
-    /// Starting value of the state machine's clock for this leadership, in milliseconds. Taken from
-    /// the last command before this member became leader. Tests advance the value with `skip_ms`.
+    /// The state machine's clock at the moment this member became leader, in milliseconds. Taken
+    /// from the last command before that moment. Tests advance the value with `skip_ms`.
     base_ms: Arc<AtomicU64>,
 }
 

@@ -73,7 +73,8 @@ impl fmt::Display for MemberRelease {
     }
 }
 
-/// Returns the members that block an upgrade to the highest level that any member supports.
+/// Returns the members that block an upgrade from the feature level `present`. The target of the
+/// upgrade is the highest level supported by any member.
 pub fn blocking_members(members: &[MemberRelease], present: u32) -> Vec<&MemberRelease> {
     let known = members.iter().filter_map(MemberRelease::newest_level);
     let newest = known.max().unwrap_or(0);
@@ -243,19 +244,19 @@ impl Replica {
         let _ = tokio::time::timeout(max_wait, raised).await;
     }
 
-    /// Returns how long all members must support a higher level before the level is raised
-    /// automatically. `None` disables automatic upgrades.
+    /// Returns the delay before the feature level is raised automatically. The delay starts once
+    /// all members support a higher level. `None` disables automatic upgrades.
     fn upgrade_delay(&self, after: Option<Duration>) -> Option<Duration> {
         let membership = self.membership();
         let mut nodes = membership.nodes();
         let is_embedded = nodes
             .next()
             .is_some_and(|(_, node)| node.address.is_empty());
-        // The delay gives the operator time to downgrade to an older release. Skip the delay if
-        // older releases already cannot open the data directory, or if the only member is embedded
-        // (has no listen address).
+        // The delay gives the operator time to downgrade to an older release. Skip the delay if the
+        // data directory's format version is already too new for older releases, or if the only
+        // member is embedded (has no listen address).
         //
-        // Ignore the format version of an encrypted directory. Encryption raises the version on
+        // An encrypted directory does not count as too new. Encryption raises the format version on
         // this member only, so the other members could still be downgraded.
         let is_encrypted = self.checkpoints().seals().is_on();
         let format_raised =
@@ -334,8 +335,8 @@ mod tests {
         assert_eq!(next(&[Some(1), Some(1)], 0), Ok(1));
         assert_eq!(next(&[Some(1), Some(3), Some(2)], 0), Ok(1));
         assert_eq!(next(&[Some(1), Some(1)], 1), Ok(1));
-        // The cluster is already at the highest level that any reachable member supports. No
-        // upgrade is pending, so the unreachable member (`None`) causes no error.
+        // The cluster is at level 1, and the reachable member supports nothing higher. The
+        // unreachable member (`None`) is not an error, because it blocks no upgrade.
         assert_eq!(next(&[Some(1), None], 1), Ok(1));
         assert!(next(&[Some(1), None], 0).is_err());
     }

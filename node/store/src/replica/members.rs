@@ -305,9 +305,8 @@ impl Replica {
             self.prepare_voter_removal(member_id).await?;
             self.audit_membership_change("remove", member_id, &node)
                 .await?;
-            // If this change is interrupted, the next leader must know whether to finish a removal
-            // or a demotion. Record that in `becomes_voter`: `true` for a removal, `false` for a
-            // demotion.
+            // Demoting a voter clears `becomes_voter`. Set the flag here, so that the next leader
+            // does not mistake an interrupted removal for a demotion. See `retains_leaving_voters`.
             self.set_becomes_voter(member_id, node, true).await?;
             self.change_membership(ChangeMembers::RemoveVoters(ids), false)
                 .await
@@ -483,12 +482,11 @@ impl Replica {
     }
 }
 
-/// Returns whether the voters that are leaving in a joint membership change should remain as
-/// learners. Demoted voters remain. Removed voters must not remain, or they would be promoted
-/// again.
+/// Returns whether the voters that leave in a joint membership change should stay as learners.
 ///
-/// The `becomes_voter` flag tells the two cases apart. The flag is cleared before a demotion and
-/// set before a removal.
+/// A demotion first clears the voter's `becomes_voter` flag, and that voter stays. If a leaving
+/// voter still has the flag, it is being removed. Such a voter must not stay, because a learner
+/// with the flag would be promoted again.
 fn retains_leaving_voters(membership: &Membership) -> bool {
     let joint = membership.get_joint_config();
     let Some((stay, before)) = joint.split_last() else {

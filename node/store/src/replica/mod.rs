@@ -103,7 +103,7 @@ struct ReplicaInner {
     host_seals: OnceLock<Seals>,
     /// Readings of openraft's clock and of the standard clock, taken at nearly the same time. Used
     /// to convert openraft timestamps to `Instant`. The standard clock is read first, so a
-    /// converted time is never too late.
+    /// converted time may be slightly earlier than the true time, but never later.
     anchor: (InstantOf<TypeConfig>, Instant),
 }
 

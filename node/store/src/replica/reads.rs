@@ -104,8 +104,8 @@ impl Replica {
         }
     }
 
-    /// Confirms with a quorum that this member is still the leader. Returns a time at which this
-    /// was true, which is no earlier than the start of the call.
+    /// Confirms with a quorum that this member is still the leader. Returns the start time of the
+    /// call, at which the leadership is known to have been valid.
     pub async fn confirm_leadership(&self) -> Result<Instant, ReadError> {
         let started = Instant::now();
         self.read_index().await?;
@@ -166,8 +166,8 @@ impl Replica {
         if metrics.state.is_leader() && voters.eq([metrics.id]) {
             return Some(Instant::now());
         }
-        // Convert openraft's timestamp to an `Instant`, using a stored reading of both clocks.
-        // Because that reading is fixed, the same acknowledgement always yields the same `Instant`.
+        // Convert openraft's timestamp to an `Instant`. `anchor` holds the same moment on both
+        // clocks and never changes, so an acknowledgement always converts to the same `Instant`.
         // The result is never later than the true time.
         let (raft_anchor, anchor) = self.inner.anchor;
         metrics

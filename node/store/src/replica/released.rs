@@ -75,8 +75,8 @@ fn directories(root: &Path) -> io::Result<Vec<PathBuf>> {
     Ok(paths)
 }
 
-/// Replays the log in `directory` and compares the rows at every point where the release saved its
-/// state. Returns the number of states compared.
+/// Replays the log that an earlier release wrote to `directory`, and compares the resulting rows
+/// with each state snapshot from that release. Returns the number of snapshots compared.
 async fn replay_and_compare(directory: &Path) -> Result<usize, String> {
     let to_message = |error: io::Error| error.to_string();
     let mut states = vec![directory.join("data/state")];
@@ -191,9 +191,9 @@ async fn explain(
     differ: &[&(&'static str, Vec<u8>)],
 ) -> io::Result<String> {
     let mut replay = Replay::new(log)?;
-    // The report names the log entry that last changed each differing row. The replay may never
-    // write a row, so start with a default. For an event row, use the log index in its key. For
-    // other rows, use `u64::MAX`.
+    // For each differing row, find the index of the log entry that last changed the row. The
+    // initial values below apply to rows that the replay never writes: an event has a log index in
+    // its key, and any other row gets `u64::MAX`.
     let missing = differ.iter().map(|(family, key)| match *family {
         key::EVENTS => key::decode_event(key).map_or(u64::MAX, |(_, index, _)| index),
         _ => u64::MAX,

@@ -21,8 +21,8 @@ use crate::{
     types::{LeadershipId, MemberNode, Membership},
 };
 
-/// The Raft state that a member has confirmed to its peers: its latest vote, and the last log index
-/// that it acknowledged to the leader in that vote.
+/// The Raft state that a member has confirmed to its peers: the leader or candidate of its latest
+/// vote, and the last log index that it acknowledged to that leader.
 ///
 /// This value only ever increases. Votes never go backwards, and a leader never replaces entries
 /// that were acknowledged in its own term. A decrease therefore means that the member's files were
@@ -106,8 +106,8 @@ struct RosterInner {
     urgent_changes: watch::Sender<()>,
 }
 
-/// The kind of a change to the roster, which determines how to react. Variants are ordered from
-/// least to most significant.
+/// How significant a change to the `Roster` is, from least to most. Determines whether the change
+/// is persisted and how soon peers are notified.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 enum RosterChange {
     Unchanged,
@@ -162,7 +162,8 @@ impl Roster {
         self.0.log.set_roster(&roster).await
     }
 
-    /// Returns the number that identifies this member's current process.
+    /// Returns a number that identifies the current run of this member and increases with every
+    /// restart. 0 means unknown.
     pub fn process(&self) -> u64 {
         let known = self.lock();
         let own = known.get(&self.0.owner.member_id);
@@ -200,9 +201,9 @@ impl Roster {
     fn message_of(&self, known: &BTreeMap<u64, Sighting>) -> proto::Roster {
         let last = self.0.log.last();
         let mut known = known.clone();
-        // A Raft candidate always votes for itself. So if this member voted for or followed a peer
-        // in some term, that peer has also voted in that term. Add this vote to the peer's roster
-        // entry, unless the entry is already newer.
+        // This member's own votes reveal how far its peers have got. For example, a vote for peer 2
+        // in term 5 proves that peer 2 voted in term 5, because a Raft candidate always votes for
+        // itself. Record that in the peer's entry, unless the entry is already newer.
         for (leader_id, term) in self.0.log.vote_history() {
             let promise = Promise {
                 term,
@@ -220,7 +221,8 @@ impl Roster {
         }
     }
 
-    /// Merges a peer's roster. The peer's entry for this member is ignored.
+    /// Merges the member addresses and acknowledged Raft states that a peer has sent. The peer's
+    /// entry for this member is ignored.
     pub fn merge(&self, received: proto::Roster) -> io::Result<()> {
         let received = received.sightings.into_iter().map(read_sighting);
         let me = self.0.owner.member_id;
@@ -304,9 +306,10 @@ impl Roster {
         Ok(())
     }
 
-    /// Detects that this member's data directory was rolled back to an older copy. A peer's roster,
-    /// `received`, records the vote and log index that this member has acknowledged. The check
-    /// fails if the local log is behind that record.
+    /// Checks that this member's data directory was not rolled back to an older copy.
+    ///
+    /// `received` comes from a peer, and includes the vote and log index that this member is known
+    /// to have acknowledged. The check fails if the local log is behind those values.
     pub fn check(&self, received: &proto::Roster) -> Result<(), RolledBack> {
         let me = self.0.owner.member_id;
         let own = received.sightings.iter().find(|it| it.member_id == me);

@@ -425,10 +425,11 @@ fn raft_config(
     Ok(Arc::new(config))
 }
 
-/// Election timeouts in openraft's terms.
+/// Election timeouts, as openraft expects them.
 ///
-/// A follower first waits for the leader lease, which equals openraft's maximum timeout, and then
-/// for a random time between the minimum and maximum timeouts.
+/// Before starting an election, a follower waits `lease_ms` for the leader's lease to expire, and
+/// then a random time between `min_ms` and `lease_ms`. `lease_ms` appears twice because openraft
+/// uses its maximum election timeout as the lease duration.
 #[derive(Debug, PartialEq, Eq)]
 struct ElectionTimeouts {
     min_ms: u64,
@@ -439,8 +440,8 @@ impl ElectionTimeouts {
     /// Chooses the timeouts so that a follower starts an election between `min_ms` and `max_ms`
     /// after it last heard from the leader.
     ///
-    /// The lease is half of `max_ms`. The minimum timeout is kept above the heartbeat interval, as
-    /// openraft requires.
+    /// A follower waits for up to twice `lease_ms`, so `lease_ms` is half of `max_ms`. The minimum
+    /// timeout is kept above the heartbeat interval, as openraft requires.
     fn new(heartbeat_ms: u64, min_ms: u64, max_ms: u64) -> Self {
         let lease_ms = max_ms / 2;
         let allowed_ms = heartbeat_ms + 1;

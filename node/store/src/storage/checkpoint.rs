@@ -43,8 +43,8 @@ struct CheckpointsInner {
 pub struct Checkpoint {
     path: PathBuf,
     position: AppliedPosition,
-    /// ID of the first encryption key of the database from which this checkpoint was taken. 0 if
-    /// the rows are unencrypted.
+    /// ID of the key that the source database was first encrypted with, or 0 if the rows are
+    /// unencrypted.
     key: u32,
     seals: Seals,
     superseded: AtomicBool,
@@ -190,9 +190,9 @@ impl Checkpoints {
         if state.position()?.last >= current.position.last {
             state.checkpoint_to(staging.path())?;
         } else {
-            // The checkpoint is newer than `state`, because it was received from a peer but not
-            // installed yet. A new checkpoint of `state` would lose data, so re-encrypt a copy of
-            // the existing checkpoint.
+            // `state` is behind the current checkpoint, which came from a peer and is not installed
+            // yet. Rebuilding the checkpoint from `state` would lose data, so copy its own rows and
+            // encrypt them with the current key.
             reseal::copy(current.path(), self.seals(), staging.path(), self.seals())?;
         }
         self.finish(staging).map(drop)

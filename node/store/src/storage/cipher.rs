@@ -11,8 +11,8 @@ use rocksdb::{DB, WriteBatch};
 
 use super::{io_error, state::APPLIED};
 
-/// Key in the default column family that stores the data key ID. Absent if the values are
-/// unencrypted.
+/// Name of the row that holds the ID of the encryption key. The row is in the default column
+/// family, and is absent if the values are unencrypted.
 const SEALED: &[u8] = b"sealed";
 
 /// Encrypts and decrypts the values of one database. Clones share the keys.

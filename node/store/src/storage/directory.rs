@@ -117,7 +117,8 @@ impl FormatMarker {
     }
 }
 
-/// Like [`FormatMarker::close`], but for a directory that is not open.
+/// Marks a data directory as unusable and records the reason. Unlike [`FormatMarker::close`], does
+/// not require opening the directory first.
 pub fn close(directory: &Path, reason: &str) -> io::Result<()> {
     write_file(directory, CLOSED, reason)
 }
@@ -325,7 +326,8 @@ mod tests {
             (directory.format_marker().level(), format().as_str()),
             (0, "1\n")
         );
-        // The first release can only read format 1, so raising the level locks that release out.
+        // Feature level 1 corresponds to format version 2. The first release can only read format
+        // version 1, so it can no longer open the directory.
         directory.format_marker().raise(1).unwrap();
         assert_eq!(format(), "2\n");
         directory.format_marker().raise(0).unwrap();

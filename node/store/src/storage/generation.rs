@@ -56,7 +56,7 @@ pub(super) enum RowOp {
 }
 
 /// A batch of row changes from consecutive log entries, buffered in memory until the batch is
-/// written to RocksDB. A sealed generation is closed to further changes.
+/// written to RocksDB. The batch accepts changes until it is sealed.
 #[derive(Default)]
 pub(crate) struct Generation {
     /// Writes and deletions of individual rows, for each column family. These changes are applied
@@ -99,8 +99,8 @@ impl Generation {
         }
     }
 
-    /// Returns `Some(Some(value))` if this generation wrote the row, `Some(None)` if it deleted the
-    /// row, and `None` if it did not touch the row.
+    /// Looks up a row in this batch of changes. Returns `Some(Some(value))` if the row was written,
+    /// `Some(None)` if it was deleted, and `None` if it was not changed.
     pub(super) fn find(&self, family: usize, key: &[u8]) -> Option<Option<&[u8]>> {
         if let Some(value) = self.rows[family].get(key) {
             return Some(value.as_deref());

@@ -116,9 +116,10 @@ impl AppliedPosition {
     }
 }
 
-/// The on-disk state database. Installing a checkpoint replaces the store with a new store.
+/// The on-disk state database.
 ///
-/// A superseded store stays readable, and deletes its files when the last reference is dropped.
+/// Installing a checkpoint creates a new `StateStore`. The old store stays readable, and deletes
+/// its files when the last reference is dropped.
 pub struct StateStore {
     rows: Option<WriteBehind>,
     path: PathBuf,
@@ -321,8 +322,8 @@ impl RowBatch<'_> {
         self.ops.push(RowOp::RemoveRange { family, keys });
     }
 
-    /// Queues the batch for writing, along with the resulting position. The changes are visible to
-    /// reads immediately.
+    /// Queues the batch for writing, along with `position`, the last log position that the batch
+    /// covers. The changes are visible to reads immediately.
     ///
     /// # Errors
     ///

@@ -6,7 +6,8 @@
 use rocksdb::{DB, Error, ReadOptions};
 
 /// Checks that every table file can be opened and that its first block is intact, by seeking to the
-/// file's first key. Scans report damage in all later blocks themselves.
+/// file's first key. Later blocks need no check here, because an ordinary scan fails if they are
+/// damaged.
 pub(super) fn check_first_blocks(db: &DB) -> Result<(), Error> {
     for file in db.live_files()? {
         let first_key = file.start_key.unwrap_or_default();
@@ -48,7 +49,8 @@ mod tests {
         let family = db.cf_handle(FAMILY).unwrap();
         db.set_options_cf(family, &[("target_file_size_base", "8192")])
             .unwrap();
-        // Two overlapping runs force the compaction to rewrite the rows.
+        // Write and flush the same keys twice. The files then overlap, which forces the compaction
+        // to rewrite the rows.
         for _ in 0..2 {
             for row in 0..ROWS {
                 db.put_cf(family, row.to_be_bytes(), [7; 100]).unwrap();

@@ -34,8 +34,8 @@ const MAX_DELAY: Duration = Duration::from_millis(500);
 const WRITE_THRESHOLD_BYTES: usize = 4 << 20;
 /// Buffer size above which callers block until the writer catches up.
 const MAX_BUFFERED_BYTES: usize = 8 << 20;
-/// A write to the database starts once this many closed buffers are waiting. The number must stay
-/// small, because a read may have to search every buffer.
+/// A write to the database starts once this many batches of changes (`Generation`s) are waiting in
+/// memory. The number must stay small, because a read may have to search every batch.
 const WRITE_THRESHOLD_GENERATIONS: usize = 8;
 
 /// A database with a write-behind buffer and its writer thread.
@@ -270,8 +270,8 @@ impl WriteBehindShared {
         }
     }
 
-    /// Blocks until a write is due and returns the generations to write. Returns `None` at
-    /// shutdown, once the buffer is empty.
+    /// Blocks until a write is due, and returns the buffered batches of changes to write. Returns
+    /// `None` at shutdown, once the buffer is empty.
     fn next_generations(&self) -> Option<Vec<Arc<Generation>>> {
         let mut queue = self.lock();
         loop {

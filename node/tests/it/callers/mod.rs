@@ -60,8 +60,8 @@ impl CallResult {
     }
 }
 
-/// Returns grants for every role in the requested namespace, in another namespace, and
-/// cluster-wide.
+/// Returns the sets of grants to test. Each role appears in three scopes: the namespace that the
+/// requests use (`default`), another namespace, and the whole cluster.
 fn roles() -> Vec<Vec<Grant>> {
     let namespaces = [Some("default"), Some("elsewhere"), None];
     let all = Role::ALL.into_iter().flat_map(|role| {
@@ -85,7 +85,8 @@ fn roles() -> Vec<Vec<Grant>> {
     all.chain([vec![operator, viewer("default")]]).collect()
 }
 
-/// Returns the member configurations to test in sequence, each with its callers.
+/// Returns the test cases to run in sequence. Each case pairs a member configuration with the
+/// callers that send requests to that member.
 pub(crate) fn test_cases(directory: &Path) -> Vec<(Config, Vec<Caller>)> {
     let cluster_admin = || {
         vec![Grant {
@@ -240,7 +241,8 @@ impl Caller {
                 namespace: grant.namespace.as_ref().map(ToString::to_string),
             };
             let grants = self.grants.iter().map(grant).collect();
-            // Create the token as the member's OS user. Over TLS, this needs only the CA
+            // The client that creates the token is authorized because it runs as the same OS user
+            // as the member. Over TLS, it therefore needs the CA certificate but no client
             // certificate.
             let mut builder = Client::builder(address).unwrap();
             if let Credentials::TokenOverTls(tls) = &self.credentials {

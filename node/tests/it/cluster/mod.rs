@@ -89,7 +89,8 @@ pub(crate) async fn until_leading(replica: &Replica) {
 /// commands such as `RegisterEngine`.
 pub(crate) const FIRST_FAKE_MEMBER: u64 = 1000;
 
-/// Length of a fake engine's host name. Long enough that a thousand commands fill a small disk.
+/// Length of the host name in each `register` command. The name pads the command, so that a
+/// thousand commands fill a small disk.
 const HOST_BYTES: usize = 2000;
 
 /// Returns a command that writes a row by registering the engine of a fake member.

@@ -29,8 +29,8 @@ const SEEDS: u64 = 60;
 /// Step limit for convergence. Each action takes several steps, and a large stack has hundreds of
 /// actions.
 const MAX_STEPS: u64 = 60_000;
-/// How long the dispatcher waits before it assigns work again after the assignment was rejected, or
-/// after engines repeatedly declined the work.
+/// How long the dispatcher waits before it retries a rejected assignment, or work that engines have
+/// repeatedly declined.
 const COOLDOWN_MS: u64 = 500;
 /// The fairness limit. The dispatcher serves stacks round-robin, and must serve a stack with ready
 /// work in either the current round or the next.
@@ -74,8 +74,7 @@ struct FairnessSimulation {
     /// For each stack and resource type, how many times in a row the dispatcher chose other stacks
     /// although this stack had work ready.
     waits: BTreeMap<(StackId, &'static str), u64>,
-    /// The dispatcher pauses before it reassigns rejected or declined work. This map holds the
-    /// latest time at which that pause can end for each stack.
+    /// For each stack, the time by which its cooldown must be over. See `COOLDOWN_MS`.
     cooldowns: BTreeMap<StackId, u64>,
     stacks: Vec<StackId>,
     longest_wait: u64,
@@ -201,8 +200,8 @@ impl FairnessSimulation {
         ready.filter(wants).collect()
     }
 
-    /// Returns the stacks to which `items` assigns work on a resource of type `type_name`. Only
-    /// work that can start now counts, so an item that must wait for an earlier item is skipped.
+    /// Returns the stacks that have an assignment in `items` for a resource of type `type_name`.
+    /// Assignments that must wait for an earlier item do not count.
     fn stacks_assigned(&self, items: &[AssignItem], type_name: &str) -> BTreeSet<StackId> {
         let views = items
             .iter()

@@ -63,8 +63,8 @@ pub(crate) struct FakeCloud {
     pub(crate) hang_before_effect: Mutex<Vec<String>>,
     /// A record of the provider calls that changed the fake cloud, as `(action, resource name)`.
     pub(crate) effects: Mutex<Vec<(&'static str, String)>>,
-    /// Names of the resources whose object an engine has looked up to learn the outcome of an
-    /// interrupted call.
+    /// Names of the resources that were probed. A probe looks up an object to learn the outcome of
+    /// an interrupted call.
     pub(crate) probes: Mutex<Vec<String>>,
     /// Names of the resources for which the next create call panics without creating an object.
     pub(crate) panics: Mutex<Vec<String>>,

@@ -48,9 +48,9 @@ async fn rolling_update_adds_a_member_first_and_deletes_the_oldest_last() {
     let change = json!({ "parameters": { "flavor": "large" } });
     heat.send(&format!("PATCH {}", heat.root), change).await;
 
-    // The rolling update first creates group member 3 and updates member 1. Member 2 is in a later
-    // batch, so it pauses at its `pre-update` hook only after member 3's `pre-create` hook is
-    // cleared.
+    // The first batch of the rolling update creates group member 3 and updates member 1. A later
+    // batch updates member 2. Member 3 therefore reaches its hook first, and member 2 waits until
+    // that hook is cleared.
     for (member, hook) in [("3", "pre-create"), ("2", "pre-update")] {
         let name = format!("g/{member}");
         eventually_async(hook, async || heat.native(&name).await.hook == hook).await;

@@ -52,8 +52,8 @@ async fn until_waiting(heat: &Heat, members: &[&str]) {
     .await;
 }
 
-/// Waits until exactly the deployments in `members` await a signal. Then sends each a success
-/// signal, as the agent on its server would.
+/// Waits until the deployments in `members`, and no others, are waiting for a signal. Then sends
+/// each a success signal, as the agent on its server would.
 async fn complete(heat: &Heat, members: &[&str]) {
     until_waiting(heat, members).await;
     let group = heat.nested(&heat.root, "deploy").await;

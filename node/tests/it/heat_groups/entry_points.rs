@@ -1,11 +1,11 @@
-//! Tests that a group's members are named and structured according to the API that created the
-//! group (Heat or gRPC), and that later updates keep this form.
+//! A group names and structures its members differently depending on whether it was created through
+//! the Heat API or gRPC. Tests both layouts, and that updates preserve the layout.
 
 use super::*;
 
-/// A template with a group of each kind. The deployment group `late/0` depends on values that are
-/// unknown at submission. That group appears only when the cluster recompiles the template with
-/// those values.
+/// A template with a group of each kind. The deployment group `late/0` cannot be compiled at
+/// submission, because its inputs are still unknown. The cluster adds that group later, by
+/// recompiling the template once the inputs are known.
 const GROUPS: &str = "
 parameters: { size: { type: number, default: SIZE } }
 resources:
@@ -38,11 +38,12 @@ async fn submit_with_grpc(world: &TestServer, size: u32) {
     world.wait_converged("s", &reply).await;
 }
 
-/// Asserts how the stack's groups are structured, and that the scaling group `a` has `size`
-/// members.
+/// Asserts that the scaling group `a` has `size` members, and that all groups have the expected
+/// layout.
 ///
-/// With `is_heat_form`, expects Heat-style group members, whose names in `a` contain a hyphen.
-/// Otherwise expects numbered members and single deployments.
+/// In the Heat layout (`is_heat_form`), the members of `a` have hyphenated names, and a deployment
+/// group has a resource for each server. In the gRPC layout, the members of `a` are numbered, and a
+/// deployment group is a single resource.
 async fn assert_form(heat: &Heat, size: usize, is_heat_form: bool) {
     let a = heat.nested(&heat.root, "a").await;
     let names = heat.list(&a, "resource_name").await;
@@ -55,9 +56,8 @@ async fn assert_form(heat: &Heat, size: usize, is_heat_form: bool) {
         shown.await.is_ok()
     };
     for group in ["deploy", "late/0"] {
-        // A Heat-style group is replaced by its members, and has no resource of its own unless
-        // another resource refers to the group. Expect the group's own resource only if
-        // `is_heat_form` is false.
+        // In the gRPC layout, the group itself must exist as a resource. The Heat layout has such a
+        // resource only if another resource refers to the group, so skip the check for that layout.
         assert!(is_heat_form || exists(group).await, "{group}");
         let member = format!("{group}/web");
         assert_eq!(exists(&member).await, is_heat_form, "{member}");

@@ -56,9 +56,9 @@ async fn failed_change_that_adopts_halts_even_if_resubmitted() {
     let plan = fixture.assert_halts(with_rollback(&resources)).await;
     assert!(plan.resources["home"].because.contains("may adopt"));
 
-    // Submit a second failing change that does not touch `home`. No revision has succeeded yet, so
-    // a rollback would still delete `home`, the adopted directory. The stack must again stop
-    // without rolling back.
+    // Submit a second failing change, which does not touch the adopted directory `home`. No
+    // revision has succeeded yet, so a rollback would delete every resource, including `home`. To
+    // protect the directory, the stack must again halt instead.
     resources["bad"]["properties"]["size"] = json!(2);
     fixture.assert_halts(with_rollback(&resources)).await;
     assert!(path.join("data").exists());

@@ -65,8 +65,8 @@ async fn plan_releases_the_brake_on_objects_that_vanished_together() {
     for is_logged in [true, false] {
         fixture.cloud.state().objects.clear();
         // Once too many objects have vanished, Anneal stops recreating them and waits for approval.
-        // The drift check may recreate a few of the 6 objects before reaching that limit, so count
-        // the rest.
+        // The drift check may recreate a few of the 6 objects before it stops, so count how many
+        // are still missing.
         let missing = match is_logged {
             true => fixture.check_until_held().await,
             false => 6,

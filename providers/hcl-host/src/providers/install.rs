@@ -165,7 +165,7 @@ fn check_unchanged(existing: &LockFile, selected: &LockFile) -> Result<(), Diagn
     }
 }
 
-/// The places in which providers are searched.
+/// The locations to search for provider plugins.
 #[derive(Clone)]
 pub(super) struct Sources {
     /// The sources that are configured on this host. Engines search these sources too.
@@ -230,8 +230,9 @@ impl Installer {
             if requirement.locked.is_none()
                 && let Some(Some(program)) = stored.get(address)
                 && let Ok(SelectedProvider { version, .. }) = SelectedProvider::deserialize(program)
-                // Do not require a stored pre-release version. Local builds from `dev_overrides`
-                // get such a version, and no source could supply that version again.
+                // Pin the provider to the version that the stack already uses, unless that is a
+                // pre-release. Local builds from `dev_overrides` are recorded as pre-releases, and
+                // cannot be installed from any source.
                 && version.pre.is_empty()
                 && requirement.constraint.allows(&version)
             {

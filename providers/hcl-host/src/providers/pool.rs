@@ -60,8 +60,9 @@ impl PluginPool {
         }
     }
 
-    /// Like [`Plugins::new`], but reuses plugin processes from this pool. Also includes the
-    /// providers in `stored`, which the stack's existing objects use.
+    /// Like [`Plugins::new`], but reuses plugin processes from this pool. `stored` lists the
+    /// providers of the stack's existing objects, which are made available in addition to
+    /// `requirements`.
     ///
     /// Dropping the returned `Plugins` closes its ephemeral resources and returns its processes to
     /// the pool.

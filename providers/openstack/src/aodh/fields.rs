@@ -26,7 +26,7 @@ const TOP_LEVEL_FIELDS: [&str; 6] = [
     "time_constraints",
 ];
 
-/// Converts between properties and the fields of one type of alarm.
+/// Converts between template properties and Aodh API fields, for a single alarm type.
 pub(super) struct AlarmFields {
     /// Aodh's name for the type, such as `event`.
     pub(super) alarm_type: &'static str,
@@ -69,7 +69,8 @@ impl AlarmFields {
         format!("{}_rule", self.alarm_type)
     }
 
-    /// Returns the request body for an alarm without properties.
+    /// Returns the initial request body for a new alarm, before the template's properties are
+    /// added.
     pub(super) fn new_alarm(&self, name: &str) -> Values {
         Values::from_iter([
             ("name".to_owned(), name.into()),

@@ -16,7 +16,7 @@ use crate::object::descriptor::{TypeDescriptor, id};
 use crate::object::tag::{TagLocation, require_properties};
 use crate::object::{Call, Leftovers, ObjectRecord, ResourceType};
 
-/// Pairs of resource type and Barbican's container type.
+/// Maps each resource type name to the container's `type` in the Barbican API.
 const TYPES: [(&str, &str); 3] = [
     ("OS::Barbican::CertificateContainer", "certificate"),
     ("OS::Barbican::GenericContainer", "generic"),
@@ -65,7 +65,8 @@ fn uuids(refs: SecretRefs<'_>) -> SecretRefs<'_> {
 }
 
 impl Container {
-    /// Lists the containers with this name, or with any name, that have the declared contents.
+    /// Lists the containers of this type that hold the secrets declared in `properties`. Also
+    /// filters by `name`, if given.
     async fn matching(
         &self,
         call: &Call<'_>,

@@ -2,8 +2,10 @@
 //!
 //! Anneal marks its secrets with an ownership tag in their metadata. Writing metadata takes a
 //! second request, so a new secret briefly has no tag. During that time, Anneal recognizes the
-//! secret by its generated name. If the template sets a name but no `mode`, the create request puts
-//! the tag in `mode` instead.
+//! secret by its generated name.
+//!
+//! If the template chooses the name, Anneal needs another marker. The create request then stores
+//! the tag in the secret's `mode` field, provided that the template leaves that field unset.
 
 use std::collections::BTreeSet;
 
@@ -49,9 +51,8 @@ async fn metadata(call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
 
 /// Fetches a secret's metadata and adds it to the secret's JSON as `metadata`.
 ///
-/// Anneal's ownership tag normally lives in the metadata, but the create request may have stored
-/// the tag in the `mode` field. In that case, the returned JSON has a null `mode`, and the tag
-/// appears in the metadata unless the metadata has its own tag.
+/// If the secret's `mode` field holds an ownership tag (see the module docs), moves the tag to
+/// `metadata` in the returned JSON. A tag that is already in `metadata` takes precedence.
 async fn with_metadata(call: &Call<'_>, mut secret: Value) -> Result<Value, Failure> {
     let metadata = metadata(call, id(&secret)?).await?.filter(Value::is_object);
     let mut metadata = metadata.unwrap_or_else(|| json!({}));
@@ -88,7 +89,7 @@ fn decode_base64(text: &str) -> Option<Vec<u8>> {
     STANDARD.decode(text).ok()
 }
 
-/// Returns whether `secret` has another payload than the declared payload.
+/// Returns whether the payload of `secret` differs from the payload in the template.
 async fn has_other_payload(
     call: &Call<'_>,
     secret: &Value,
@@ -210,10 +211,10 @@ impl ResourceType for Secret {
                 _ => return Ok(Some(id(&secret)?.to_owned())),
             }
         }
-        // Anneal recognizes its own secret by a generated `name` or by an ownership tag in `mode`.
-        // If the template sets both fields, neither marker is available. A secret that matches the
-        // template may then come from an interrupted create or from another source. Fail, so that
-        // the operator decides.
+        // Until a new secret's metadata is written, Anneal recognizes the secret by a marker in its
+        // `name` or `mode` field. If the template sets both fields, the secret has no marker. A
+        // matching secret could then be left from an interrupted create, or could belong to someone
+        // else. Fail, so that the operator decides.
         let mode = declared(properties, "mode");
         for secret in &untagged {
             if mode.is_some_and(|mode| secret["mode"] == mode)

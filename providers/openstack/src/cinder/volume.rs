@@ -147,9 +147,9 @@ impl ResourceType for Volume {
         let snapshot_backup = snapshot_backup.filter(|_| changed.contains(restore::PROPERTY));
         if let Some(backup) = snapshot_backup {
             overwrite(call, object, backup, properties).await?;
-            // The volume now holds the data from the stack snapshot. The backup in the template's
-            // `backup_id` is older. Mark that backup as already restored, so that a later update
-            // does not overwrite the volume with it.
+            // The volume was just restored from a stack snapshot. Mark the template's `backup_id`
+            // as restored too, so that a later update does not overwrite the volume with that older
+            // data.
             if let declared @ Value::String(_) = declared_backup(call, properties).await? {
                 restored = declared;
             }

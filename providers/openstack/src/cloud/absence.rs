@@ -80,8 +80,8 @@ fn is_generic(message: &str) -> bool {
 fn names_other_object(message: &str, request: &str) -> bool {
     let request = request.to_ascii_lowercase();
     let is_requested = |id: &str| request.contains(&id.to_ascii_lowercase());
-    // A key pair is addressed by name. The UUID in its error message is the user's ID, not another
-    // object.
+    // Key pairs are an exception. They are requested by name, and their "not found" message
+    // contains the user's UUID, which would be mistaken for a different missing object.
     let is_key_pair = request.starts_with("os-keypairs/");
     !is_key_pair && uuids(message).next().is_some() && !uuids(message).any(is_requested)
 }

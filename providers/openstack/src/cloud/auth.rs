@@ -54,8 +54,8 @@ impl Connection {
     }
 }
 
-/// Returns how long a new token is used before its renewal. Both timestamps come from Keystone's
-/// clock, so the engine's clock may differ.
+/// Returns how long to use a new token before renewing it. The delay depends only on the token's
+/// `issued_at` and `expires_at`, so clock skew between Keystone and the engine does not matter.
 fn renewal_delay(token: &Value) -> Option<Duration> {
     let time = |field: &str| humantime::parse_rfc3339(token[field].as_str()?).ok();
     let lifetime = time("expires_at")?
@@ -230,8 +230,8 @@ impl LoginResponse {
         self.body.get_mut(key).map(Value::take).unwrap_or_default()
     }
 
-    /// Formats the status and the error message. Other content is omitted, because the response may
-    /// come from any URL that a template names.
+    /// Formats the status and the error message, but not the rest of the body. A template can point
+    /// the login at any URL, so including the body could leak that URL's content.
     fn reason(&self) -> String {
         let error = &self.body["error"];
         let message = [&error["message"], &self.body["error_description"], error];
@@ -255,7 +255,8 @@ async fn send(request: RequestBuilder) -> Result<LoginResponse, LoginError> {
     })
 }
 
-/// Sends a request that Keystone answers with a token. Returns the token and its description.
+/// Requests a token from Keystone. Returns the token and the `token` object of the response body,
+/// which holds details such as the expiry time.
 async fn request_token(request: RequestBuilder) -> Result<(HeaderValue, Value), LoginError> {
     let mut response = send(request).await?;
     if response.status == StatusCode::UNAUTHORIZED {

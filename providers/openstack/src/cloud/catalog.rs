@@ -81,8 +81,8 @@ fn listed_endpoints<'a>(service: Service, token: &'a Value, interface: &str) -> 
         // The first endpoint determines the default region, so move endpoints with the requested
         // interface to the front.
         //
-        // Sort only the endpoints listed under the service's official type name, not under an
-        // alias. Including aliases could change the default region of existing objects.
+        // Endpoints listed under an alias of the service type are not sorted. Such an endpoint
+        // could otherwise end up first, and change the default region of existing objects.
         if *name == service.service_type() {
             listed.sort_by_key(|endpoint| endpoint.interface != interface);
         }

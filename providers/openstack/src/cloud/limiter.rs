@@ -1,10 +1,10 @@
 //! Limits the number of concurrent write requests to each service, and serves the newest waiting
 //! request first.
 //!
-//! The newest request is the furthest along its dependency chain. For example, a server is
-//! requested only after its network exists. Without this priority, an overloaded service delays all
-//! requests equally. A stack would then finish all its networks before starting any server,
-//! although servers take longest.
+//! A resource is requested only once its dependencies exist, so newer requests tend to come from
+//! later in a dependency chain. Serving them first lets some chains finish early. Otherwise, an
+//! overloaded service would delay all requests equally. A stack would then finish all its networks
+//! before starting any server, although servers take longest.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -15,8 +15,8 @@ use crate::cloud::Service;
 
 /// Maximum number of concurrent write requests per session and service.
 const MAX_CONCURRENT_WRITES: usize = 8;
-/// A freed permit normally goes to the newest waiting request. Every `OLDEST_EVERY`th permit goes
-/// to the oldest request instead, to prevent starvation.
+/// A freed permit normally goes to the newest waiting request. To prevent starvation, one in this
+/// many permits goes to the oldest request instead.
 const OLDEST_EVERY: usize = 4;
 
 /// The write queues of all services of a cloud.

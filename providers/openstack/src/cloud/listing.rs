@@ -68,8 +68,8 @@ impl Collection {
         Self::plain(Service::LoadBalancer, path, key, list_key)
     }
 
-    /// Describes a collection that needs no separate path for detailed listings, because listing
-    /// `path` already returns all fields of each object.
+    /// Creates a `Collection` for an API where listing `path` returns all fields of each object, so
+    /// no separate path for details is needed.
     pub(crate) const fn plain(
         service: Service,
         path: &'static str,
@@ -106,8 +106,8 @@ impl Collection {
         self.path.contains(PARENT_PLACEHOLDER)
     }
 
-    /// Returns whether a listing is likely to serve `reads` reads at a lower cost than individual
-    /// requests.
+    /// Returns whether a single list request is likely to be cheaper than fetching objects
+    /// individually. `reads` is the number of objects to fetch.
     fn is_worth_listing(&self, reads: usize) -> bool {
         use Service::{Compute, Image, LoadBalancer, Volume};
         let lists_newest_first = matches!(self.service, Compute | Volume | Image | LoadBalancer);
@@ -282,7 +282,8 @@ impl Cloud {
         }))
     }
 
-    /// Returns the objects among `ids` that a listing contains, keyed by ID.
+    /// Lists the collection and returns the objects with the given `ids`, keyed by ID. IDs that the
+    /// listing lacks are omitted.
     async fn list_by_ids(
         &self,
         collection: &Collection,

@@ -25,8 +25,8 @@ const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
 /// How long a successful login counts as proof that an account's credentials are valid. During this
 /// time, logins to the account may run concurrently instead of one at a time.
 const VERIFIED_FOR: Duration = Duration::from_secs(60);
-/// Maximum number of accounts whose login history is kept, to bound memory. At the limit, all
-/// accounts are evicted except those that are still blocked after a rejected login.
+/// Maximum number of accounts whose login history is kept, to bound memory. At the limit, the
+/// history is cleared. Only accounts that are still blocked after a rejected login are kept.
 const MAX_ACCOUNTS: usize = 4096;
 
 /// Digest of a set of credentials, including their secrets.

@@ -39,9 +39,8 @@ impl Transition {
     };
 }
 
-/// Headroom in the `limit` of a request that lists the servers being built or deleted. The limit is
-/// the number of polled servers plus this value, because the response may also include servers of
-/// other stacks in the project.
+/// How many extra results to request when polling servers with a list request. The response may
+/// also include servers of other stacks in the project, so its `limit` must leave room for them.
 const MAX_OTHER_SERVERS: usize = 20;
 
 /// Per-session state that lets concurrent calls to [`Cloud::is_in_transition`] share a single

@@ -5,27 +5,27 @@ use reqwest::Url;
 /// An OpenStack service that the provider sends requests to.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Service {
-    /// Neutron.
+    /// The networking service, Neutron.
     Network,
-    /// Nova.
+    /// The compute service, Nova.
     Compute,
-    /// Cinder.
+    /// The block storage service, Cinder.
     Volume,
-    /// Glance.
+    /// The image service, Glance.
     Image,
-    /// Keystone.
+    /// The identity service, Keystone.
     Identity,
-    /// Octavia.
+    /// The load balancer service, Octavia.
     LoadBalancer,
-    /// Aodh.
+    /// The alarming service, Aodh.
     Alarming,
-    /// Designate.
+    /// The DNS service, Designate.
     Dns,
-    /// Barbican.
+    /// The key manager service, Barbican.
     KeyManager,
-    /// Swift.
+    /// The object storage service, Swift.
     ObjectStore,
-    /// Heat.
+    /// The orchestration service, Heat.
     Orchestration,
 }
 

@@ -7,14 +7,15 @@ use anneal_provider::{BootTime, CallContext};
 /// Polling interval at the start of a wait.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Upper bound on the polling interval, before `until_next_round` rounds the interval up.
+/// The polling interval stops growing at this value. The actual sleep can be longer, because
+/// `until_next_round` rounds the interval up.
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The polling interval is the time waited so far divided by this value, so long operations are
 /// polled less often.
 ///
-/// `until_next_round` may round the interval up to twice its length. Completion is therefore
-/// noticed within an eighth of the operation's duration.
+/// For example, after 16 s the interval is 1 s, which `until_next_round` may round up to at most 2
+/// s. Polling thus adds at most an eighth to an operation's duration.
 const POLL_INTERVAL_DIVISOR: u32 = 16;
 
 /// Sleeps between the iterations of a polling loop. From the first sleep until the poller is

@@ -1,11 +1,11 @@
 //! Implements `ignore_changes` by treating an object's current values as the expected values.
 //!
-//! An update sends only the properties that have changed or drifted. To ignore a whole property,
-//! this module copies its current value into the baseline for drift detection, so that no drift
-//! shows up.
+//! An update sends only the properties that have changed or drifted. Drift is measured against the
+//! values last seen on the object (`ObjectRecord::seen`). To ignore a whole property, this module
+//! stores its current value there, so that no drift shows up.
 //!
-//! The declared value is not overwritten, because the service may use another form, such as an ID
-//! instead of a name.
+//! The value from the template is not overwritten, because the service may report it in another
+//! form, such as an ID instead of a name.
 
 use anneal_provider::{AcceptRequest, Failure, PropertyPath, Values};
 use serde_json::Value;
@@ -15,11 +15,11 @@ use crate::object::ObjectRecord;
 use crate::object::status::read_live;
 
 impl Flow<'_> {
-    /// Implements `ignore_changes` for an object. Returns copies of its last applied properties and
-    /// its `ObjectRecord`, updated with the object's actual values at the ignored paths.
+    /// Implements `ignore_changes` for an object. Reads the object and accepts its current values
+    /// for the ignored properties. Returns the updated properties and `ObjectRecord`, or `None` if
+    /// the object is missing or was never fully created.
     ///
-    /// Returns `None` if the object is missing or was never fully created. `complete` normalizes
-    /// properties in the same way as for an update.
+    /// The `complete` callback must normalize properties in the same way as an update does.
     pub(crate) async fn accept(
         &self,
         request: AcceptRequest<'_>,
@@ -51,11 +51,13 @@ impl Flow<'_> {
         paths.copy(&current, &mut properties);
         let completed = complete(&properties);
         for name in self.call.schema.properties.iter().map(|it| &it.name) {
-            // `made_of` holds the digests of the applied properties. Update the digest of each
-            // value copied from the object, so that the next update sees no change.
+            // The next update detects changes by comparing each property with its hash in
+            // `made_of`. Refresh the hash of each value copied from the object, so that the value
+            // does not look changed.
             //
-            // An import marks all properties that differ from the template as changed. For an
-            // imported object, therefore, update the digest of every ignored property.
+            // For an imported object, refresh the hashes of all ignored properties. The import may
+            // have marked them as changed, which it does for any property that differs from the
+            // template.
             if properties.get(name) != applied.get(name) || (record.imported && is_ignored(name)) {
                 record.made_of.record(name, &completed);
             }

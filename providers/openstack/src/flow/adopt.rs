@@ -24,14 +24,15 @@ enum Evidence {
     /// The object has the name that the template declares, or was created under the name that
     /// Anneal generates for the resource.
     Name,
-    /// The object has no name to compare, so its properties must match those in the template.
+    /// The object cannot be recognized by name, so its properties must match those in the template.
     Properties,
 }
 
 impl Flow<'_> {
-    /// Returns the ID of the object that another cluster created for this resource. Also finds an
-    /// object with this instance's own tag, which occurs after the cluster was restored from an
-    /// older state.
+    /// Returns the ID of the object that another cluster created for this resource.
+    ///
+    /// Also finds an object that already has this instance's ownership tag. Such an object can
+    /// exist if the cluster was restored from an older state.
     ///
     /// # Errors
     ///

@@ -115,9 +115,9 @@ impl Flow<'_> {
                 found,
             });
         }
-        // An import leaves the `DISRUPTIVE` properties unchanged even if they differ from the
-        // template. Pretend that they match. Otherwise a server's update policy could make the plan
-        // show a replacement.
+        // An import never changes the `DISRUPTIVE` properties, so record them with the template's
+        // values. If they were recorded as different, the plan could wrongly show a server as being
+        // replaced, depending on its update policy.
         for (name, value) in properties {
             if self.is_disruptive(name) {
                 actual.insert(name.clone(), value.clone());
@@ -206,8 +206,8 @@ impl Flow<'_> {
     }
 
     fn report_mismatches(&self, mismatches: &Mismatches, properties: &Values) {
-        // List the properties whose value differs from the default. Only these count as declared,
-        // and only a declared property can drift.
+        // A mismatch counts as drift only if the template sets the property to a non-default value.
+        // List those properties.
         let declared = PropertyDigests::of(properties).changed(self.call.schema, &Values::new());
         let declared: Vec<String> = declared.iter().map(top_level_name).collect();
         let (drift, retained): (Vec<&String>, Vec<&String>) = mismatches

@@ -45,8 +45,9 @@ impl Flow<'_> {
         }
     }
 
-    /// Returns whether two values of a property resolve to the same objects, by name or by ID. Also
-    /// works for references that the service does not report, such as the image of a volume.
+    /// Returns whether two values of a property refer to the same objects, by name or by ID. Both
+    /// values are looked up, so this works even if the service does not report the property, as
+    /// with the image of a volume.
     pub(super) async fn is_same_reference(
         &self,
         name: &str,

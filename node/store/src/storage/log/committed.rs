@@ -28,8 +28,8 @@ impl LogStore {
         }
     }
 
-    /// Checks the log IDs that `leader` has sent against the local log. Returns an error if this
-    /// member has committed a different entry at the index of any of `ids`.
+    /// Checks the log IDs that `leader` has sent against the local log. Returns an error if an ID
+    /// conflicts with the entry that this member has committed at the same index.
     pub(crate) fn check_leader_entries(
         &self,
         leader: &Vote,

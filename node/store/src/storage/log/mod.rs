@@ -153,8 +153,7 @@ impl LogStore {
         })
     }
 
-    /// Returns a receiver for detecting that the writer thread has exited, at which point `changed`
-    /// returns an error.
+    /// Returns a receiver whose `changed` method fails once the writer thread has exited.
     pub(crate) fn writer_alive(&self) -> watch::Receiver<()> {
         self.writer.alive()
     }
@@ -191,8 +190,9 @@ impl LogStore {
         self.write_and_wait(write).await
     }
 
-    /// Queues the roster for writing without a sync. Once written, the roster survives a process
-    /// crash but may be lost in a power failure.
+    /// Queues a write of the roster (member addresses and acknowledged Raft state). The write is
+    /// not synced, so even a completed write survives only a process crash, not necessarily a power
+    /// failure.
     pub fn queue_roster(&self, roster: &Roster) -> io::Result<()> {
         self.writer.send(WriteRequest::Roster {
             roster: roster.encode_to_vec(),
@@ -228,11 +228,11 @@ impl LogStore {
         self.shared.lock().vote_history.clone()
     }
 
-    /// Removes from the vote history each member for which `stays` returns `false`. The change is
+    /// Forgets past votes for each member for which `stays` returns `false`. The change is
     /// persisted with the next vote.
     ///
-    /// The candidate or leader in the current vote is never removed. That member may have joined so
-    /// recently that the local log does not list it yet.
+    /// The current vote is always kept. That vote may be for a member that joined so recently that
+    /// the local log does not list it yet.
     pub(crate) fn retain_vote_history(&self, stays: impl Fn(u64) -> bool) {
         let mut state = self.shared.lock();
         let voted_for = state.vote.map(|vote| vote.leader_id.node_id);
@@ -274,7 +274,8 @@ impl LogStore {
         self.shared.lock().size.bytes_after(index)
     }
 
-    /// Returns the approximate index from which the log can be retained without exceeding `bytes`.
+    /// Estimates the oldest index such that the entries from there to the end of the log fit in
+    /// `bytes`.
     pub fn oldest_within(&self, bytes: u64) -> u64 {
         self.shared.lock().size.oldest_within(bytes)
     }

@@ -41,8 +41,8 @@ pub(super) fn is_due(db: &DB, seals: &Seals) -> io::Result<bool> {
 /// Re-encrypts all entries with the current key and removes their previous versions from the table
 /// files.
 pub(super) fn reencrypt(db: &DB, seals: &Seals) -> io::Result<()> {
-    // This key ID is recorded at the end, as a guarantee that no entry uses an older key. Read the
-    // ID first, so that the guarantee holds even if the key is rotated during the conversion.
+    // After re-encrypting, `record_key_id` stores this ID to guarantee that no entry uses an older
+    // key. Read the ID now, so that the guarantee holds even if the key is rotated in the meantime.
     let key = seals.current();
     // Skip the conversion for a new log. RocksDB's sequence number is 0 until the first write.
     if db.latest_sequence_number() > 0 {

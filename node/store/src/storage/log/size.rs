@@ -9,8 +9,8 @@ use std::collections::VecDeque;
 /// estimates are precise enough for logs of hundreds of MiB.
 const SAMPLE_BYTES: u64 = 1 << 20;
 
-/// Tracks how many bytes have been appended to the Raft log. Periodic samples of the total give an
-/// estimate of the log's size after any index.
+/// Tracks how many bytes have been appended to the Raft log. The running total is sampled
+/// periodically, to estimate the number of bytes between a given index and the end of the log.
 #[derive(Default)]
 pub(super) struct LogSize {
     /// Total bytes ever appended, including truncated entries.

@@ -155,9 +155,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         self.check_uncommitted(index)?;
         self.write_and_wait(|done| WriteRequest::TruncateFrom { index, done })
             .await?;
-        // The writer thread has now truncated the log on disk, so the cache can be truncated too.
-        // In the opposite order, the thread could still finish an earlier append and mark the
-        // removed indexes as durable in the cache.
+        // Truncate the cache only after the writer thread has truncated the log on disk. Until
+        // then, an earlier append may still be in progress. When that append finished, it would
+        // mark the removed indexes as durable in the cache.
         let mut state = self.shared.lock();
         state.cache.truncate_from(index);
         state.size.truncate_from(index);
@@ -175,9 +175,9 @@ impl RaftLogStorage<TypeConfig> for LogStore {
         let mut state = self.shared.lock();
         state.cache.purge(upto.index);
         state.size.purge(upto.index);
-        // Compare by index, because plain `max` would compare terms first. `upto` is the last entry
-        // of a checkpoint. An uncommitted entry in this log can have a lower index than `upto` but
-        // a higher term.
+        // Both values must reach at least the index of `upto`, the last entry of a checkpoint.
+        // Plain `max` compares terms first, so it could pick an uncommitted local entry with a
+        // higher term but a lower index.
         state.purged = Some(max_by_index(state.purged, upto));
         state.last = Some(max_by_index(state.last, upto));
         Ok(())

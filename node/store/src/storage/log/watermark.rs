@@ -7,9 +7,10 @@
 //! before the write is acknowledged.
 //!
 //! Writes, including votes, are tracked by RocksDB's sequence number. The last entry index is also
-//! stored, for error messages and for files written before sequence numbers were tracked. The file
-//! is only synced when the index is lowered: a watermark that is too low is harmless, but it must
-//! never be too high.
+//! stored, for error messages and for files written before sequence numbers were tracked.
+//!
+//! A watermark that is too low is harmless, but it must never be too high. The file is therefore
+//! synced only when the index decreases, as when Raft removes entries from the end of the log.
 
 use std::{
     fs::{File, OpenOptions},
@@ -21,8 +22,7 @@ use std::{
 /// Size of one field: a `u64` followed by its CRC-32C.
 const FIELD_BYTES: usize = 12;
 
-/// The last log write known to have been acknowledged as durable. Later writes may have been
-/// acknowledged too. A field is 0 if unknown.
+/// A lower bound on the last log write that was acknowledged as durable. A field is 0 if unknown.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Acknowledged {
     /// Index of the last acknowledged entry.

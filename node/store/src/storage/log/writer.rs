@@ -1,8 +1,8 @@
 //! The log writer thread. All pending writes are combined into one batch and flushed together.
 //!
-//! Votes and entries reach the disk in submission order. After a failed write, all further writes
-//! fail, since they could leave a gap in the log. This module depends on Raft only for that
-//! ordering requirement.
+//! Votes and entries reach the disk in submission order, as Raft requires. No other Raft rule
+//! affects this module. After a failed write, all further writes fail, since they could leave a gap
+//! in the log.
 
 use std::{
     collections::BTreeMap,
@@ -35,7 +35,8 @@ use crate::{
 /// Grouping writes is efficient: flushing 1 MiB costs little more than flushing 4 KiB. The size is
 /// limited because the first write must wait for the whole group.
 const MAX_GROUP_BYTES: usize = 4 << 20;
-/// Maximum number of writes per group, which bounds the delay of the first write.
+/// Maximum number of writes that are flushed together. Limits how long a write waits while later
+/// writes are added to its batch.
 const MAX_GROUP_WRITES: usize = 4096;
 /// Capacity of the write queue. Senders block while the queue is full.
 const QUEUE_CAPACITY: usize = 8192;
@@ -50,11 +51,11 @@ pub(super) enum WriteRequest {
     },
     Vote {
         vote: Vote,
-        /// For each candidate or leader, by member ID: the latest term in which the local member
-        /// voted for or followed that peer.
+        /// Maps a peer's member ID to the latest term in which this member voted for or followed
+        /// that peer.
         ///
-        /// If the peer later reports a lower term, its files were rolled back to an older copy. The
-        /// latest vote alone would allow this check for only one peer.
+        /// If the peer later reports a lower term, its files were rolled back to an older copy.
+        /// `vote` names only one peer, so the history is needed to check the others.
         vote_history: BTreeMap<u64, u64>,
         done: ResultSender,
     },
@@ -242,8 +243,8 @@ struct WriteGroup {
     /// If this batch of writes truncates the log, the index of the last entry that survives the
     /// truncation.
     truncated_to: Option<u64>,
-    /// Index of the last log entry that this batch of writes appends. `None` if the batch appends
-    /// no entry, or truncates the log after its last append.
+    /// Index of the last log entry appended in this batch, if any. A truncation resets the field to
+    /// `None`.
     last: Option<u64>,
     completions: Vec<Completion>,
 }

@@ -66,8 +66,8 @@ impl Environment {
         if !sandbox.inherits_environment() {
             variables.clear();
         } else if sandbox.secrets().contains_key("OS_AUTH_URL") {
-            // The namespace's secrets set their own Keystone URL. That server must not receive the
-            // engine's password, so inherit only the variables that locate configuration files.
+            // A namespace secret overrides `OS_AUTH_URL`. The engine's password must not be sent to
+            // that URL, so inherit only the variables that locate configuration files.
             variables.retain(|name, _| {
                 name.starts_with("OS_CLIENT_CONFIG_") || name == "OS_CLIENT_SECURE_FILE"
             });

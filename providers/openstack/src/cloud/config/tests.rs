@@ -51,15 +51,16 @@ fn engine(variables: &[(&str, &str)]) -> (TempDir, Environment) {
 /// Resolves the provider configuration `given` to login settings. `variables` are the engine's
 /// environment variables.
 ///
-/// Logins through a Keystone trust use the credentials of the cloud entry `main`, if that entry is
-/// available.
+/// The cloud named `main` in `clouds.yaml`, if available, supplies the trustee's credentials for
+/// Keystone trusts.
 fn resolved(given: &Value, variables: &[(&str, &str)]) -> Result<Settings, String> {
     let (_directory, environment) = engine(variables);
     let trustee = CloudEntry::load(Some("main"), &environment).ok();
     resolve(given, trustee.as_ref(), &environment).map_err(|failure| failure.message)
 }
 
-/// Asserts on the settings that `expected` lists. Null means that a setting is unset.
+/// Asserts that each setting in `expected` resolves to the listed value. Null means that the
+/// setting must be unset.
 #[track_caller]
 fn assert_resolves(given: &Value, variables: &[(&str, &str)], expected: &Value) {
     let settings = resolved(given, variables).expect("the configuration is valid");
