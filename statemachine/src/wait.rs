@@ -41,7 +41,7 @@ pub enum WaitReason {
     UnwantedFirst(InstanceId),
     /// An obsolete instance holds the required name and must be deleted first.
     NameHeld(InstanceId),
-    /// The instance is `Unknown`, and the given dependency must be probed first.
+    /// The instance is `Unknown`, and its probe is waiting for the probe of the given dependency.
     ProbeOrder(InstanceId),
     /// A probe found no object, but an interrupted call may still take effect. The next probe waits
     /// until that is no longer possible.
@@ -65,7 +65,7 @@ pub enum WaitReason {
         /// if no retry is scheduled.
         retry_at_ms: Option<u64>,
     },
-    /// The provider cannot determine the instance's state, so an operator must supply it.
+    /// The provider cannot determine the instance's state. An operator must specify the state.
     OnHold(InstanceId),
     /// The resource's dependencies are bound to different hosts.
     HostsDiffer(Text, Text),
@@ -85,7 +85,7 @@ pub enum WaitReason {
     TypeNotOffered(Text),
     /// The resource type is provided by a worker, and no such worker is running.
     NoWorker(Text),
-    /// No engine that could otherwise run the action has the labels that `placement` requires.
+    /// No eligible engine has the labels that `placement` requires.
     LabelMissing { name: Text, value: Text },
     /// All eligible engines are drained.
     OutOfService,
@@ -121,7 +121,7 @@ pub enum HoldReason {
     Cascade(Text),
     /// The object vanished together with many other objects, and would be recreated.
     MassVanish,
-    /// The drift returned after each of several repairs.
+    /// The object was repaired several times and drifted again each time.
     RecurringDrift,
 }
 

@@ -7,8 +7,8 @@ use crate::state::State;
 /// Returns whether the instance might have to be deleted early to make room for a new object,
 /// without waiting for its dependents.
 ///
-/// This is a conservative form of `deletes_before_create`, which also checks whether the resource
-/// is still declared.
+/// Unlike `deletes_before_create`, this function does not check whether the resource is still
+/// declared, so false positives are possible.
 pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
     instance.cascade_delete
@@ -16,11 +16,11 @@ pub(crate) fn may_delete_before_create(state: &State, id: InstanceId) -> bool {
         || name_claimant(state, id).is_some()
 }
 
-/// Returns a resource whose create is blocked because the object of `holder` has the name that it
-/// needs.
+/// Returns a resource that cannot be created because `holder`'s object already uses the same name.
 ///
-/// Only the same stack is searched. Within a stack, the dependents of `holder` may be waiting for
-/// the blocked resource, which would deadlock. They never wait for a resource of another stack.
+/// Only `holder`'s stack is searched, because only there can the conflict cause a deadlock: the
+/// create waits for `holder` to be deleted, `holder` waits for its dependents, and the dependents
+/// wait for the create. Dependents never wait for a resource in another stack.
 pub(crate) fn name_claimant(state: &State, holder: InstanceId) -> Option<ResourceId> {
     if state.blocked.is_empty() || !state.has(Feature::NeededNamesAreFreed) {
         return None;

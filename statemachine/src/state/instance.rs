@@ -11,10 +11,11 @@ pub(crate) struct Instance {
     pub(crate) row: InstanceRow,
     /// Number of dependents with an action in flight.
     pub(crate) busy_requirers: u32,
-    /// Set if the instance must be deleted early, for one of two reasons.
+    /// Set if the instance must be deleted early.
     ///
-    /// Either a dependency is deleted ahead of its replacement, and this instance cannot be updated
-    /// to use the new object. Or the stack's plan lists the instance in a `DeleteFirst` step.
+    /// This happens when a dependency is deleted before its replacement is created and this
+    /// instance cannot be updated to use the new object. The flag is also set when the stack's plan
+    /// lists the instance in a `DeleteFirst` step.
     pub(crate) cascade_delete: bool,
     /// Set if the instance is included in its stack's count of obsolete instances.
     pub(crate) unwanted: bool,
@@ -89,8 +90,8 @@ impl InstanceRow {
     /// Returns whether the instance's deletion can still be cancelled by declaring the resource
     /// again.
     ///
-    /// This is possible only while the first delete attempt is assigned. If the engine has not
-    /// called the provider yet, it declines the attempt and the object stays intact.
+    /// Only the first delete attempt can be cancelled, while that attempt is in flight. If the
+    /// engine has not called the provider yet, it declines the attempt and the object stays intact.
     pub(crate) fn is_delete_revocable(&self) -> bool {
         let is_first = self.in_flight().is_some_and(|flight| flight.first_delete);
         is_first && self.is_current() && !self.tainted
@@ -145,7 +146,7 @@ impl InstanceRow {
             && !self.tainted
     }
 
-    /// Returns whether the instance can be put back into use only by an explicit plan action.
+    /// Returns whether restoring the instance requires an explicit action in a plan.
     ///
     /// This applies if the object still exists but would never be restored automatically, for
     /// example because its deletion has begun. See
@@ -220,18 +221,19 @@ impl LifecycleState {
         use Action::{Create, Delete, Probe, Update};
         use LifecycleState::{Absent, None, Present, Running, Unknown};
         let legal: &[LifecycleState] = match self {
-            // A new instance normally starts as `Absent`. An instance starts as `Present` or
-            // `Unknown` only to track a stray object, which an engine reported after its assignment
-            // had ended.
+            // A new instance normally starts as `Absent`. However, an engine may report an object
+            // after its assignment has ended. The instance that is added to track this stray object
+            // starts as `Present` or `Unknown`.
             None => &[Absent, Present, Unknown],
-            // The create is attempted, a delayed result of an earlier create arrives, or the
-            // instance is removed from the state.
+            // An instance leaves `Absent` when its create starts, when a delayed result of an
+            // earlier create arrives, or when the instance is removed.
             Absent => &[Running(Create), Present, Unknown, None],
             // An unknown state is resolved by a probe, by repeating the create with the same
             // idempotency key, by a delayed report from the engine, or by an operator.
             Unknown => &[Running(Probe), Running(Create), Absent, Present, None],
-            // An update or delete starts, or a delayed result makes the object's state uncertain.
-            // The instance is removed if its object is found missing or is left in place.
+            // An instance leaves `Present` when an update or delete starts, or when a delayed
+            // result makes its state uncertain. The instance is removed if its object has
+            // disappeared or is retained instead of deleted.
             Present => &[Running(Update), Running(Delete), Unknown, None],
             // A running action can succeed, fail or be lost.
             Running(Create) => &[Absent, Present, Unknown, None],

@@ -64,11 +64,10 @@ pub(crate) struct State {
     /// Number of instances in the `Unknown` lifecycle state. Lets `wake_unknown_requirers` skip its
     /// search for such instances when none exist.
     pub(crate) unknown_instances: usize,
-    /// Resources that have reached their desired state (settled) and are still notifying their
-    /// dependents.
+    /// Progress of notifying dependents that a resource has reached its desired state (settled).
     ///
-    /// Dependents are notified in id order, and the value is the last dependent notified. The entry
-    /// is removed once all are notified.
+    /// Maps the resource to the last dependent notified. Dependents are notified in id order, and
+    /// the entry is removed once all are notified.
     pub(crate) notified: BTreeMap<ResourceId, ResourceId>,
     /// Progress of telling dependents that a resource has become unsettled. Maps the resource to
     /// the id range of the dependents that have not been notified yet.
@@ -166,10 +165,10 @@ impl State {
         self.stack_names.get(namespace)?.get(name).copied()
     }
 
-    /// Returns whether `dependent` currently believes that its dependency `required` is up to date
-    /// (settled).
+    /// Returns whether `required` is up to date (settled) according to the notifications that
+    /// `dependent` has received.
     ///
-    /// Notifying all dependents can take several log entries, so this belief can lag behind the
+    /// Notifying all dependents can take several log entries, so the result can lag behind the
     /// actual state of `required`.
     pub(crate) fn sees_as_settled(&self, required: ResourceId, dependent: ResourceId) -> bool {
         if let Some(span) = self.unsettling.get(&required) {
@@ -179,8 +178,9 @@ impl State {
         self.resource(required).settled && notified.is_none_or(|through| dependent <= *through)
     }
 
-    /// Returns the reason a stack cannot start creates, updates or deletes, including a
-    /// cluster-wide pause. Probes run even while the cluster is paused, so they use
+    /// Returns why a stack cannot start creates, updates or deletes.
+    ///
+    /// A cluster-wide pause counts as a reason. Probes run even during such a pause, so they use
     /// `Stack::blocker` instead.
     pub(crate) fn blocker(&self, stack: &Stack) -> Option<StackBlocker> {
         let paused = || self.cluster.paused.then_some(StackBlocker::ClusterPaused);
@@ -210,10 +210,10 @@ impl State {
         !self.instance(id).cascade_delete && self.wanted_unless_cascaded(id)
     }
 
-    /// Like `wanted`, but ignores cascading deletes.
+    /// Returns whether the instance should be kept, disregarding cascading deletes.
     ///
-    /// An instance may be due for deletion only because a dependency is being replaced. That
-    /// deletion can still be cancelled, so this method returns `true` for such an instance.
+    /// A cascading delete removes an instance only because a dependency is being replaced, and can
+    /// still be cancelled. Unlike `wanted`, this method returns `true` for such an instance.
     pub(crate) fn wanted_unless_cascaded(&self, id: InstanceId) -> bool {
         let row = &self.instance(id).row;
         row.is_current()
@@ -228,7 +228,7 @@ impl State {
         resource.current.into_iter().chain(resource.deposed())
     }
 
-    /// Returns the dependency of instance `id` that belongs to the resource called `name`.
+    /// Returns which instance of the resource `name` the instance `id` depends on.
     pub(crate) fn dependency_instance(&self, id: InstanceId, name: &str) -> Option<InstanceId> {
         let row = &self.instances.get(&id)?.row;
         let stack = self.resource(row.resource).row.stack;
@@ -237,7 +237,7 @@ impl State {
         self.instances_of(*resource).filter(is_required).min()
     }
 
-    /// Returns the names of the resources whose values any of `definitions` references.
+    /// Returns the names of all resources referenced by `definitions`.
     pub(crate) fn referenced_names(
         &self,
         definitions: impl Iterator<Item = Digest>,
@@ -293,13 +293,14 @@ impl State {
     /// Returns whether an engine with an unexpired lease supports the type. If `host` is given, the
     /// engine must run on that host.
     ///
-    /// Always `true` before the first engine has registered. Otherwise, stacks in a new cluster
-    /// would be reported as failed.
+    /// Always `true` before the first engine has registered, so that stacks in a new cluster are
+    /// not reported as failed.
     pub(crate) fn reachable(&self, type_name: &str, host: Option<&str>) -> bool {
         self.has_engine(type_name, host, |lease| lease != LeaseState::Expired)
     }
 
-    /// Like `reachable`, but only considers engines that accept new work.
+    /// Returns whether an engine supports the type and accepts new work. In all other respects,
+    /// this method behaves like `reachable`.
     pub(crate) fn is_served(&self, type_name: &str, host: Option<&str>) -> bool {
         self.has_engine(type_name, host, |lease| lease == LeaseState::Live)
     }

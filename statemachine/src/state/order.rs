@@ -1,5 +1,5 @@
-//! Tracks progress through the ordered steps of a stack's applied plan: which actions each step has
-//! left, and which steps must still wait.
+//! Tracks a stack's progress through the ordered steps of an applied plan. Records the unfinished
+//! actions of each step, and which steps are waiting for earlier steps.
 
 use crate::command::{PlannedStep, StepActions};
 use crate::id::{InstanceId, Text};
@@ -32,8 +32,8 @@ impl StackRow {
 }
 
 impl OrderIndex {
-    /// Builds the index for the `steps` of a plan. Every step starts out with no pending work. That
-    /// work is added later, through `set_pending`, as each resource is evaluated.
+    /// Builds the index for the `steps` of a plan. The index initially contains no unfinished
+    /// actions. `set_pending` adds them as each resource is evaluated.
     pub(crate) fn new(steps: &[PlannedStep]) -> OrderIndex {
         let mut index = OrderIndex::default();
         index.steps.resize_with(steps.len(), Default::default);
@@ -56,17 +56,16 @@ impl OrderIndex {
         index
     }
 
-    /// Returns an unfinished action of an earlier plan step that keeps `step` from starting, or
-    /// `None` if `step` may start.
+    /// If `step` is waiting for an earlier step, returns an unfinished action of the earlier step.
+    /// Returns `None` if `step` may start.
     pub(crate) fn blocker(&self, step: usize) -> Option<Work> {
         let awaited = self.steps[step].blocked_by.first()?;
         self.steps[*awaited].pending.first().copied()
     }
 
-    /// Records whether `work`, which belongs to step `step` of the plan, is still unfinished.
+    /// Marks `work` as pending or finished within `step`.
     ///
-    /// Later steps may wait for this step to finish. Returns those that became blocked or
-    /// unblocked.
+    /// Returns the later steps that became blocked or unblocked as a result.
     pub(crate) fn set_pending(&mut self, step: usize, work: Work, is_pending: bool) -> Vec<usize> {
         let pending = &mut self.steps[step].pending;
         let has_flipped = match is_pending {

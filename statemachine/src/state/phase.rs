@@ -11,10 +11,10 @@ pub enum Phase {
     InFlight,
     /// The resource matches its desired state.
     Settled,
-    /// The resource has reached its attempt limit and is being retried at increasing intervals, or
-    /// it cannot be placed because its dependencies are on different hosts.
+    /// The resource has failed too many times, or its dependencies are on different hosts. In the
+    /// first case, retries continue at increasing intervals.
     Failed,
-    /// The object's state is unknown, and an operator must supply it.
+    /// The object's state is unknown and must be specified by an operator.
     OnHold,
     /// The resource is no longer desired but still has instances.
     Unwanted,

@@ -1,8 +1,8 @@
 //! An index from `(type, host, physical id)` to the instances that have that id.
 //!
-//! A physical id may be unique only within a location and account, its `IdScope`. Several instances
-//! can therefore have the same id, but at most one of them may lack a scope. This module does not
-//! resolve conflicts between instances.
+//! Several instances can share a physical id, because some ids are unique only within a location
+//! and account (an `IdScope`). For each id, the index holds at most one instance without a scope.
+//! This module does not resolve conflicts between instances.
 
 use crate::command::IdScope;
 use crate::digest::Digest;
@@ -14,8 +14,7 @@ use std::collections::BTreeSet;
 /// Returns a physical id as shown to users.
 ///
 /// For provider plugin types, Anneal may append a suffix to make the id unique, and this function
-/// strips that suffix. The result is empty if the plugin gave the object no id, so that only its
-/// instance identifies the object.
+/// strips that suffix. The result is empty if the plugin gave the object no id.
 pub(crate) fn display_id<'id>(type_name: &str, physical_id: &'id str) -> &'id str {
     let parts = physical_id
         .split_once(ID_SUFFIX_SEPARATOR)
@@ -48,8 +47,8 @@ pub(crate) struct PhysicalIdIndex {
     scoped: BTreeSet<(IdKey, IdScope, InstanceId)>,
 }
 
-/// Returns the index key for the provider's part of `physical_id`, without the suffix that Anneal
-/// adds to make ids unique. Returns `None` if the id has no suffix, or consists only of a suffix.
+/// Strips the suffix that Anneal appends to make `physical_id` unique, and returns the index key
+/// for the remainder. Returns `None` if the id has no suffix or the remainder is empty.
 fn display_id_key(type_name: &str, physical_id: &str) -> Option<IdKey> {
     let display = display_id(type_name, physical_id);
     let has_suffix = !display.is_empty() && display.len() < physical_id.len();
@@ -66,8 +65,10 @@ fn key(type_name: &str, host: Option<&str>, physical_id: &str) -> IdKey {
     (high, low)
 }
 
-/// Returns the inclusive ranges of scopes that overlap `scope`. Searching by range keeps lookups
-/// cheap when many instances report the same id.
+/// Returns up to two inclusive ranges that together contain every scope overlapping `scope`. A
+/// location or account of zero is a wildcard.
+///
+/// Searching the index by range keeps lookups cheap when many instances have the same id.
 fn overlapping(scope: IdScope) -> [Option<(IdScope, IdScope)>; 2] {
     let last_in = |location| IdScope {
         location,
@@ -95,8 +96,8 @@ impl PhysicalIdIndex {
             .copied()
     }
 
-    /// Returns the instances that have `physical_id` in a location and account that overlap
-    /// `scope`. If an instance has the id but no recorded scope, that instance is returned first.
+    /// Returns the instances that have `physical_id` and whose own scope overlaps `scope`. An
+    /// instance without a scope matches any scope and is returned first.
     pub(crate) fn holders(
         &self,
         type_name: &str,
@@ -113,7 +114,8 @@ impl PhysicalIdIndex {
         self.by_name.get(&key).copied().into_iter().chain(scoped)
     }
 
-    /// Returns the instances of a provider plugin type whose objects have this display id.
+    /// Returns the instances whose physical id is `display` followed by a suffix. Anneal appends
+    /// such suffixes to make the ids of provider plugin types unique.
     pub(crate) fn with_display_id(
         &self,
         type_name: &str,

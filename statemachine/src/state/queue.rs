@@ -8,19 +8,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 #[derive(Clone, Debug)]
 pub(crate) struct Stage {
     pub(crate) row: StageRow,
-    /// The resource changes not yet applied, grouped by the database row that stores them. Each key
-    /// is the position of the row's first item within the whole change, and stays the same as items
-    /// are removed.
+    /// The unapplied resource changes, grouped by database row.
+    ///
+    /// Changes are numbered consecutively across all rows. A row's key is the number of its first
+    /// change, even after that change has been removed.
     rows: BTreeMap<u32, RemainingItems>,
-    /// Maps each resource name to the position of its item in this staged change.
+    /// The position of each unapplied resource change, by resource name.
     pub(crate) names: DenseMap<Text, u32>,
-    /// How many of the resource changes not yet applied add or update a resource. The others are
-    /// removals.
+    /// Number of unapplied changes that add or update a resource, as opposed to removing it.
     sets: u64,
-    /// Names of the remaining items that are protected.
+    /// Names of the resources that an unapplied change declares as protected.
     pub(crate) protected: BTreeSet<Text>,
-    /// The cached effect of the parts received so far on the stack's resource counts and protected
-    /// resources. Not persisted, and recomputed after a restart.
+    /// Caches how the change affects the stack's resource counts and protected resources. Covers
+    /// the parts received so far. Not persisted, and recomputed after a restart.
     pub(crate) comparison: Option<ChangeComparison>,
 }
 
@@ -63,10 +63,10 @@ impl Stage {
         (self.sets, self.names.len() as u64 - self.sets)
     }
 
-    /// Adds the resource counts of a newly received part to the running total in `comparison`.
+    /// Merges the resource counts for a newly received part of the change into `self.comparison`.
     ///
-    /// The total may be missing, or may have been computed against another revision of the stack.
-    /// `comparison` then becomes `None`, and the commit recomputes it from all parts.
+    /// If the counts for earlier parts are missing or refer to another revision of the stack,
+    /// `self.comparison` becomes `None`. The commit then recomputes the counts from all parts.
     pub(crate) fn add_comparison(&mut self, part: ChangeComparison) {
         self.comparison = match self.comparison.take() {
             None if self.row.parts == 1 => Some(part),
@@ -100,9 +100,8 @@ impl Stage {
         self.rows.is_empty()
     }
 
-    /// Adds the resource changes of one database row. `first` is the position of `items[0]` within
-    /// the whole staged change. Items before position `row.done` have already been processed and
-    /// are skipped.
+    /// Adds the resource changes of one database row, skipping those that were already applied.
+    /// `first` is the position of `items[0]` within the whole staged change.
     pub(crate) fn add(&mut self, first: u32, items: Box<[StagedRow]>) {
         let mut items = VecDeque::from(items.into_vec());
         let done = self.row.done.saturating_sub(first).min(items.len() as u32);
@@ -123,8 +122,7 @@ impl Stage {
 
     /// Removes and returns the next resource change.
     ///
-    /// Each database row stores several changes. When a row's last change is removed, the second
-    /// value is that row's key.
+    /// If the change was the last in its database row, also returns that row's key.
     pub(crate) fn take(&mut self) -> Option<(StagedRow, Option<u32>)> {
         let mut row = self.rows.first_entry()?;
         let remaining = row.get_mut();

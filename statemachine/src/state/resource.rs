@@ -74,8 +74,8 @@ pub(crate) enum Slot {
     /// The action is scheduled for later. Holds its start time, in milliseconds on the state
     /// machine's clock, and the index of its `Lane`.
     Later(WorkKind, u64, u32),
-    /// Like `Later`, but the action has exhausted its attempts and is now retried at increasing
-    /// intervals. Other work does not wait for such a retry.
+    /// Like `Later`, but the action has failed often enough to be reported as failed. Retries
+    /// continue at increasing intervals, and other work does not wait for them.
     FailedRetry(WorkKind, u64, u32),
 }
 
@@ -155,8 +155,9 @@ impl Resource {
         self.row.desired.as_ref()
     }
 
-    /// Returns the definition to apply, or `None` if the resource should not exist. During a
-    /// fallback, this is the previous definition instead of the desired definition.
+    /// Returns the definition to apply, or `None` if the resource should not exist. If the resource
+    /// has reverted to its previous definition after a failed replacement, returns the previous
+    /// definition.
     pub(crate) fn definition(&self) -> Option<Digest> {
         let desired = self.row.desired.as_ref()?.definition?;
         Some(
@@ -172,8 +173,8 @@ impl Resource {
         previous.or(desired).unwrap_or_default()
     }
 
-    /// If a replacement failed and the resource is using its previous definition instead, returns
-    /// the record that holds that definition.
+    /// Returns the record of the previous definition, if the resource has reverted to that
+    /// definition after a failed replacement.
     pub(crate) fn fallback(&self) -> Option<&Predecessor> {
         let predecessor = self.row.predecessor.as_deref();
         predecessor.filter(|previous| previous.fallback_after.is_some())

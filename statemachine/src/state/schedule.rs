@@ -6,10 +6,10 @@ use crate::state::Stack;
 use std::collections::BTreeSet;
 use std::ops::{Bound, RangeBounds};
 
-/// Selects how `candidates` finds the stacks whose scheduled work is due.
+/// Maximum number of stacks with due work that `candidates` collects and sorts by id.
 ///
-/// Up to this many due stacks are collected and sorted by id. With more, `candidates` scans all
-/// stacks in id order instead, because the scan soon finds a due stack.
+/// Above this limit, `candidates` scans all stacks in id order instead. With so many stacks due,
+/// the scan soon finds a match.
 const MAX_SORTED_STACKS: usize = 256;
 
 #[derive(Clone, Debug, Default)]
@@ -22,8 +22,8 @@ pub(crate) struct Schedule {
     pub(crate) timed: BTreeSet<(u64, StackId)>,
 }
 
-/// The facts by which the [`Schedule`] indexes a stack: whether any work can start now, and the
-/// earliest start time of its scheduled work.
+/// A stack's key in the [`Schedule`]: whether any work can start now, and the earliest start time
+/// of its scheduled work.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct ScheduleKey {
     has_ready: bool,

@@ -20,7 +20,7 @@ impl Signals {
         self.last = self.last.max(index);
     }
 
-    /// Returns the number and total size of all signals except `id`.
+    /// Returns the number of stored signals and their total size in bytes, excluding signal `id`.
     pub(crate) fn usage_excluding(&self, id: &Text) -> (usize, usize) {
         match self.sizes.get(id) {
             Some(size) => (self.sizes.len() - 1, self.bytes - size),

@@ -26,9 +26,9 @@ pub(crate) struct Stack {
     pub(crate) hooked: BTreeSet<ResourceId>,
     /// Number of obsolete instances.
     pub(crate) unwanted: u64,
-    /// Instances that must be deleted before a new object can be created, and therefore do not wait
-    /// for their dependents. Excludes instances whose objects are never deleted, such as retained
-    /// objects.
+    /// Instances that must be deleted before a new object can be created. These deletes do not wait
+    /// for dependents to stop using the instance. Excludes objects that are never deleted, such as
+    /// retained objects.
     pub(crate) early_deletes: BTreeSet<InstanceId>,
     pub(crate) order: OrderIndex,
     /// Number of instances with an action in flight.
@@ -52,8 +52,8 @@ pub(crate) struct Stack {
     /// Resources that will be marked as up to date (settled) once the stack has delivered all
     /// pending change notifications.
     ///
-    /// Settling records a resource's links to the new instances of its dependencies. Doing that
-    /// earlier could create a dependency cycle between instances.
+    /// When a resource settles, its instance starts to depend on the new instances of its
+    /// dependencies. Settling earlier could create a dependency cycle between instances.
     pub(crate) deferred_settles: BTreeSet<ResourceId>,
     /// Number of the stack's instances on each host.
     pub(crate) hosts: BTreeMap<Text, u64>,
@@ -75,8 +75,8 @@ pub(crate) struct Lane {
     pub(crate) type_name: Text,
     pub(crate) host: Option<Text>,
     pub(crate) count: u64,
-    /// How many of the `count` actions are retries of actions that have already exhausted their
-    /// attempts.
+    /// The portion of `count` that has failed too many times and is waiting for a retry
+    /// (`Slot::FailedRetry`).
     pub(crate) failed: u64,
 }
 
@@ -166,8 +166,9 @@ impl Stack {
         self.ready.is_empty() && self.later.is_empty()
     }
 
-    /// Returns the index of the lane for a type and host, creating the lane if necessary. A linear
-    /// search suffices, since a stack has at most one lane per type and host.
+    /// Returns the index of the `Lane` that counts the work for this type and host, creating it if
+    /// necessary. A stack has only one lane per type and host, so the list is short enough for a
+    /// linear search.
     pub(crate) fn lane(&mut self, type_name: &Text, host: Option<&Text>) -> u32 {
         let same = |lane: &Lane| lane.type_name == *type_name && lane.host.as_ref() == host;
         let position = self.lanes.iter().position(same).unwrap_or_else(|| {
@@ -228,7 +229,7 @@ impl Stack {
     }
 
     /// Returns the resource type of `lane` if the stack has no ready or scheduled work of that type
-    /// left. A lane holds the work for one type on one host, so all lanes of the type are checked.
+    /// on any host.
     fn type_if_idle(&self, lane: u32) -> Option<Text> {
         let Lane {
             type_name, count, ..

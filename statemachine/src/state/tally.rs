@@ -57,7 +57,7 @@ pub(crate) struct ChangeComparison {
     /// The resource counts before the change. Only resources that the change sets or removes are
     /// counted.
     pub(crate) before: DeclaredCounts,
-    /// Counts only the resources that the change sets or removes, as they will be after the change.
+    /// The resource counts after the change, for the same resources as `before`.
     pub(crate) after: DeclaredCounts,
     /// The first protected resource, in name order, that the change would remove or replace.
     pub(crate) protection_violation: Option<Text>,
@@ -85,8 +85,8 @@ impl ChangeComparison {
         }
     }
 
-    /// Combines the comparisons for two parts of the same change by adding their counts. Returns
-    /// `None` if the parts were compared with different revisions.
+    /// Adds up the results for two parts of the same change. Returns `None` if their base revisions
+    /// differ.
     pub(crate) fn merge(self, other: ChangeComparison) -> Option<ChangeComparison> {
         let same_base = self.base == other.base;
         same_base.then(|| ChangeComparison {

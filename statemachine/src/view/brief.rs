@@ -28,7 +28,7 @@ impl<'s> ResourceBrief<'s> {
         })
     }
 
-    /// Returns whether the current instance has reported but unrepaired drift.
+    /// Returns whether drift was detected on the current instance and has not been repaired yet.
     pub fn has_drifted(&self) -> bool {
         let current = self.resource.current;
         current.is_some_and(|id| self.state.instance(id).row.drift.is_some())
@@ -68,8 +68,8 @@ impl StateMachine {
         entry.map(|entry| Some(&entry?.type_name))
     }
 
-    /// Returns whether a stack is still applying a change. Until then, its graph may change without
-    /// a new revision.
+    /// Returns whether a stack is still applying a change. While this is `true`, the stack's graph
+    /// may change without a new revision.
     pub fn has_pending_changes(&self, id: StackId) -> bool {
         self.state
             .stacks

@@ -1,4 +1,5 @@
-//! Extends a ready update into a batch, in which each update depends on the previous update.
+//! Builds batches of updates. A batch starts with an update that is ready to run, and each further
+//! update depends on the update before it.
 //!
 //! The later updates are assigned before their inputs are final, so the engine may have to decline
 //! them. Updates that are likely to be declined are left out.
@@ -13,8 +14,7 @@ use crate::rules::probe::compute_target_fingerprint;
 use crate::state::State;
 use crate::view::{Work, WorkView};
 
-/// When extending a batch of updates, at most this many dependents of the last resource are
-/// considered as the next update.
+/// Maximum number of dependents to examine when choosing the next update for a batch.
 const MAX_CANDIDATES: usize = 8;
 
 impl StateMachine {
@@ -53,10 +53,11 @@ fn has_new_inputs(state: &State, id: ResourceId) -> bool {
 
 /// Returns whether the update of `id` may be appended to the batch `chain` and will probably run.
 ///
-/// Whether the engine runs or declines the update depends on whether the earlier updates change its
-/// inputs, which this function has to guess. `is_spreading` is set if the inputs of the batch's
-/// first resource have changed. In that case, every update is expected to change its resource's
-/// attributes, but not its `get_resource` value.
+/// The engine may decline the update, depending on how the earlier updates affect its inputs. This
+/// function has to predict that effect.
+///
+/// `is_spreading` means that the inputs of the batch's first resource have changed. The prediction
+/// is then that every update changes its resource's attributes, but not its `get_resource` value.
 fn is_likely_to_run(
     state: &State,
     id: ResourceId,

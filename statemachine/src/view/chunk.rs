@@ -11,7 +11,7 @@ use crate::rules::delete::delete_readiness;
 use crate::state::State;
 use std::collections::BTreeSet;
 
-/// A chunk that the dispatcher is assembling.
+/// A batch of creates and deletes that the dispatcher is assembling for one engine.
 #[derive(Clone, Debug, Default)]
 pub struct Chunk {
     creates: BTreeSet<ResourceId>,
@@ -50,9 +50,9 @@ impl Chunk {
 
     pub(crate) fn accepts_create(&self, state: &State, resource: ResourceId) -> bool {
         let mut required = state.resource(resource).row.requires.iter();
-        // The order of these checks matters for speed. This method runs once per dependency of
-        // `resource`, and the later checks scan all dependencies, which would take quadratic time.
-        // `check_chunk_follower` goes first because it rejects most calls in constant time.
+        // Call `check_chunk_follower` first, because it rejects most calls in constant time. The
+        // other checks scan all dependencies of `resource`. This method runs once per dependency,
+        // so scanning on every call would take quadratic time.
         check_chunk_follower(state, resource, &self.creates).is_ok()
             && !has_pending_hooks(state, resource)
             && !required.any(|id| self.creates.contains(id) && has_pending_hooks(state, *id))
@@ -103,9 +103,8 @@ pub(crate) fn check_chunk_follower(
     if !resource.traits().is_chunkable() {
         return Err(ChunkRejection::CannotProbe);
     }
-    // Every dependency that is not up to date must be in the batch. That is impossible if they
-    // outnumber the batch. This cheap test avoids scanning a long dependency list each time the
-    // batch grows.
+    // Every unsettled dependency must be in the batch, so reject early if the batch is too small to
+    // contain them all. This avoids scanning a long dependency list each time the batch grows.
     if resource.unsettled as usize > creates.len() {
         return Err(ChunkRejection::Dependency);
     }

@@ -1,4 +1,4 @@
-//! Queries about stateful objects and held actions.
+//! Queries about stateful objects and about actions that are waiting for an operator's approval.
 
 use crate::StateMachine;
 use crate::id::{InstanceId, StackId};
@@ -18,7 +18,8 @@ impl StateMachine {
         hold_reason(&self.state, id)
     }
 
-    /// Returns a stack's held instances in id order, starting after `after`.
+    /// Returns a stack's instances that are waiting for an operator's approval, in id order. Only
+    /// ids greater than `after` are included.
     pub fn held_after(
         &self,
         stack: StackId,

@@ -25,9 +25,10 @@ pub struct AssignmentView {
     /// The resource's name.
     pub name: Text,
     pub instance: InstanceId,
-    /// The instance id in the object's ownership tag. Normally the id of the assigned instance. If
-    /// that instance only tracks a stray object, this is the id of the instance that created the
-    /// object.
+    /// The id of the instance that created the object, as recorded in the object's ownership tag.
+    ///
+    /// This is normally the assigned instance. The two differ for a stray object, which was
+    /// reported too late and is tracked by a new instance.
     pub origin: InstanceId,
     /// The fencing token.
     pub token: Token,
@@ -55,8 +56,8 @@ pub struct AssignmentView {
     /// The provider's id for the object, if known.
     pub physical_id: Option<Text>,
     pub observed: ObservedState,
-    /// Set if the desired state has changed or the stack is blocked. The engine must then decline
-    /// the action, unless it has already started.
+    /// Set if the desired state has changed or the stack is blocked. If the action has not started
+    /// yet, the engine must decline it.
     pub revoked: bool,
     /// Set if a user has asked to cancel running actions.
     pub cancel: bool,
@@ -81,8 +82,8 @@ impl AssignmentView {
 pub enum Dependencies {
     /// All dependencies are settled and unchanged.
     Settled,
-    /// The listed dependencies are not settled yet, but their actions come earlier in the same
-    /// chunk, so the engine runs them first.
+    /// The listed dependencies are not up to date yet, but their actions come earlier in the same
+    /// batch, so the engine runs them first.
     InChunk(Vec<InstanceId>),
     /// The named dependency has changed, so the engine must decline the action.
     Changed(Text),
@@ -216,7 +217,7 @@ impl StateMachine {
         })
     }
 
-    /// Returns the dependency of instance `id` that belongs to the resource called `name`.
+    /// Returns which instance of the resource `name` the instance `id` depends on.
     pub fn dependency_instance(&self, id: InstanceId, name: &str) -> Option<InstanceId> {
         self.state.dependency_instance(id, name)
     }

@@ -31,7 +31,7 @@ pub struct ResourceView<'s> {
     /// omit the resource.
     pub phase: Option<Phase>,
     pub current: Option<InstanceView<'s>>,
-    /// The desired type. If the resource has none, the type of the current instance.
+    /// The declared resource type, falling back to the type of the current instance.
     pub type_name: Option<&'s Text>,
     /// Number of dependencies that are not settled.
     pub unsettled: u32,

@@ -25,8 +25,8 @@ pub struct WorkView {
     pub resource: ResourceId,
     /// The resource type that the engine must support.
     pub type_name: Text,
-    /// The definition to put in the `Assign` command. For probes and deletes, the instance's
-    /// definition.
+    /// The resource definition to put in the `Assign` command. Probes and deletes use the
+    /// definition recorded on the instance instead of the desired definition.
     pub definition: Digest,
     /// The host on which the work must run, or `None` if any host will do.
     pub host: Option<Text>,
@@ -64,8 +64,8 @@ impl StateMachine {
 
     /// Like [`Self::ready_stacks`], but skips stacks that have no work of type `type_name`.
     ///
-    /// The work of that type is not necessarily ready. A stack is also returned if that work is
-    /// scheduled for later and other work is ready.
+    /// Each returned stack has some work ready, but its `type_name` work may be scheduled for
+    /// later.
     pub fn ready_stacks_with(
         &self,
         type_name: &str,
@@ -89,8 +89,8 @@ impl StateMachine {
         let due = self
             .next_scheduled_ms(stack)
             .is_some_and(|start_ms| start_ms <= now_ms);
-        // `may_start` rejects work only in a paused cluster, where nothing but probes may run.
-        // Probes sort first, so checking the first item is enough.
+        // Checking the first item is enough. In a running cluster, any item may start. In a paused
+        // cluster, only probes may start, and probes sort first.
         let ready = stack.ready.keys().next();
         let ready = ready.is_some_and(|work| self.may_start(*work));
         stack.blocker().is_none() && (due || ready)
@@ -102,7 +102,8 @@ impl StateMachine {
         !self.state.cluster.paused || matches!(work, Work::Probe(_))
     }
 
-    /// Returns the earliest state time at which scheduled work in the stack can start.
+    /// Returns the earliest start time of the stack's scheduled work, in milliseconds on the state
+    /// machine's clock.
     fn next_scheduled_ms(&self, stack: &Stack) -> Option<u64> {
         let mut later = stack.later.iter();
         let first = later.find(|(_, work)| self.may_start(*work));
@@ -130,7 +131,8 @@ impl StateMachine {
         .filter(move |work| self.may_start(*work))
     }
 
-    /// Like [`Self::ready_in`], but resumes after `after`, even if that work is no longer ready.
+    /// Like [`Self::ready_in`], but resumes from the exclusive cursor `after`. The cursor stays
+    /// valid even if its work item is no longer ready.
     pub fn ready_after(
         &self,
         id: StackId,
@@ -153,8 +155,8 @@ impl StateMachine {
             .filter(move |work| self.may_start(*work))
     }
 
-    /// Returns the resource types of a stack's ready or scheduled work. A type appears once per
-    /// host.
+    /// Returns the resource types of a stack's ready or scheduled work. A type is repeated if it
+    /// has work on several hosts.
     pub fn ready_types(&self, id: StackId) -> impl Iterator<Item = &Text> {
         let stack = self.state.stacks.get(&id).into_iter();
         let lanes = stack.flat_map(|stack| stack.lanes.iter());
@@ -193,14 +195,15 @@ impl StateMachine {
         };
         let mut view = self.work_view(work, action, target, not_before_ms);
         // Do not batch a delete that is waiting for a signal. The next provider call usually
-        // reports that the wait continues, and the engine would then have to decline the rest of
-        // the batch.
+        // reports that the delete is still waiting, so the engine could not run the later actions
+        // in the batch.
         view.chunkable &= !matches!(work, Work::Delete(id) if delete_wait(state, id).is_some());
         Some(view)
     }
 
-    /// Returns the definition, host and traits with which to create or update the resource. Returns
-    /// `None` if the resource should not exist, or if its dependencies are on different hosts.
+    /// Returns the definition, host and `TypeTraits` with which to create or update the resource.
+    /// Returns `None` if the resource should not exist, or if its dependencies are on different
+    /// hosts.
     pub(super) fn resource_target(&self, id: ResourceId) -> Option<WorkTarget> {
         let resource = self.state.resource(id);
         Some(WorkTarget {
@@ -258,9 +261,9 @@ impl StateMachine {
         }
     }
 
-    /// Returns the dependents of `resource` whose creates can now be appended to the batch `chunk`.
-    /// A dependent qualifies if each of its dependencies is either up to date or already in the
-    /// batch.
+    /// Returns the creates that can join the batch `chunk` now that it contains `resource`. A
+    /// dependent of `resource` qualifies if each of its dependencies is up to date or already in
+    /// the batch.
     ///
     /// Call this method after each addition to build the batch in dependency order.
     pub fn creates_after(&self, chunk: &Chunk, resource: ResourceId) -> Vec<WorkView> {
@@ -315,8 +318,9 @@ impl StateMachine {
 
     /// Returns the instances that are waiting for a signal or a timeout.
     pub fn waiting_instances(&self) -> impl Iterator<Item = InstanceId> {
-        // `signal_waiters` holds `(source, waiter)` pairs, and a waiter can have several sources.
-        // Every waiter is also its own source, so selecting those pairs yields each waiter once.
+        // `signal_waiters` holds `(source, waiter)` pairs, so a waiter can appear several times.
+        // Each waiter has exactly one `(waiter, waiter)` entry. Keep only that entry to avoid
+        // duplicates.
         let waiters = self.state.signal_waiters.iter();
         waiters.filter_map(|(source, waiter)| (source == waiter).then_some(*waiter))
     }

@@ -1,5 +1,5 @@
-//! Lists a stack's running actions and their start times, for display. Within a chunk, an action
-//! counts as started once its dependencies have finished.
+//! Lists a stack's running actions and their start times, for display. An action in a batch counts
+//! as started once its dependencies have finished.
 
 use crate::StateMachine;
 use crate::command::Stamp;
@@ -63,8 +63,8 @@ pub(crate) fn action_start(state: &State, id: InstanceId, now: Stamp) -> Option<
     let comes_later = assignment.chunk.is_some_and(|(_, position)| position > 0);
     match assignment.action {
         Action::Probe => None,
-        // This delete is not the first of its batch, so it starts when the preceding deletes
-        // finish. That time is not available, because deleted instances are removed from the state.
+        // The start time is unknown. This delete starts when the earlier deletes in its batch
+        // finish, but a finished delete removes the instance and leaves no timestamp.
         Action::Delete if comes_later => None,
         _ if !comes_later => Some(first),
         _ => {

@@ -123,8 +123,8 @@ impl StateMachine {
         self.state.deleted_stacks.get(&id)
     }
 
-    /// Returns whether any instance holds this physical id. Ignores instances that are bound to a
-    /// host or whose ids have a scope.
+    /// Returns whether any instance has this physical id. Ignores instances that are bound to a
+    /// host or have an `IdScope`.
     pub fn is_held(&self, type_name: &str, physical_id: &str) -> bool {
         let holder = self.state.physical_ids.holder(type_name, None, physical_id);
         holder.is_some()
@@ -132,9 +132,9 @@ impl StateMachine {
 
     /// Returns the instances that own an object with `physical_id`.
     ///
-    /// Anneal may append a suffix to an id to make it unique. An instance whose id matches only
-    /// without that suffix must also be in `realm`, such as a region. Instances that are bound to a
-    /// host or have an `IdScope` are ignored.
+    /// An exact match is returned regardless of `realm` (for example, a region). Within `realm`,
+    /// the search also matches ids to which Anneal appended a suffix for uniqueness. Instances that
+    /// are bound to a host or have an `IdScope` are ignored.
     pub fn holders(&self, type_name: &str, realm: u32, physical_id: &str) -> Vec<InstanceId> {
         let state = &self.state;
         let exact = state.physical_ids.holder(type_name, None, physical_id);
@@ -165,8 +165,8 @@ impl StateMachine {
 
     /// Returns the namespace's stacks that cannot be looked up by name.
     ///
-    /// An engine can report an object after its stack was deleted. The stack is then recreated
-    /// without its name, only to delete that object.
+    /// An engine can report an object after its stack was deleted. The stack is then recreated just
+    /// to delete that object, and is not added to the name index.
     pub fn nameless_stacks<'s>(&'s self, namespace: &'s str) -> impl Iterator<Item = StackId> + 's {
         let stacks = self.state.stacks.iter();
         stacks

@@ -43,8 +43,8 @@ impl StateMachine {
         stack.is_some_and(|stack| self.state.is_suspending(stack))
     }
 
-    /// Returns whether the leader must propose another revision to continue suspending the stack,
-    /// because the previous revision has settled.
+    /// Returns whether the leader must propose the next step of suspending the stack. Each step is
+    /// a revision, and is due once the previous revision has settled.
     pub fn is_suspension_step_due(&self, id: StackId) -> bool {
         let stack = self.state.stacks.get(&id);
         stack.is_some_and(|stack| self.state.is_suspension_step_due(stack))

@@ -53,7 +53,7 @@ fn part(stage: RequestId, part: u32, stack: Option<StackId>, content: Difference
     })
 }
 
-/// Stages a difference as a single part and commits it.
+/// Uploads `whole` as a staged change with a single part, then commits the change.
 fn commit(member: &mut Member, number: u8, mut whole: Difference, base: Option<u64>) -> Outcome {
     let stage = request(number + 100);
     let content = Difference {
@@ -118,7 +118,7 @@ fn declared(member: &Member, stack: StackId) -> Vec<(Text, DesiredRow)> {
         .filter_map(|(name, desired)| Some((name.clone(), desired?.clone())))
         .map(|(name, desired)| {
             // A resource gets its revision number only when its queued change is applied. Zero the
-            // field, so that results from before and after compare equal.
+            // field, so that queued and applied resources compare equal.
             let revision = Revision(0);
             (
                 name,
@@ -368,7 +368,7 @@ fn pending_protection_is_enforced() {
             .outcome,
     );
     assert_protected(commit(&mut member, 4, removing(&["r0", "z9"]), Some(1)));
-    // Removing the protection allows the deletion, even while that update is still queued.
+    // An update that removes the protection allows the deletion, even while the update is queued.
     let update = Change::Update {
         base: Revision(1),
         difference: setting(vec![test_resource("z9", None)]),
@@ -444,7 +444,7 @@ fn staged_resource_count_is_recomputed_for_recreated_stack() {
     commit(&mut member, 1, setting(ten()), None);
     advance_until_idle(&mut member);
     let old = member.machine.stack_named("default", "large");
-    // Stage a part whose ten resources all exist in the current stack already.
+    // Stage a change that sets ten resources, all of which already exist in the stack.
     member.apply(part(request(102), 0, old, setting(ten())));
     let delete = Change::Delete { base: None };
     member.apply(CommandKind::ChangeStack(change(3, delete)));

@@ -1,5 +1,5 @@
-//! Tests for the limit on access tokens, and for the cleanup of expired tokens and certificate
-//! revocations that each log entry performs.
+//! Tests the limit on access tokens. Also tests that applying a log entry cleans up expired tokens
+//! and certificate revocations.
 
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::access::{Revocation, Token};

@@ -85,7 +85,8 @@ pub fn run(flags: &Flags) -> Result<(), String> {
     Ok(())
 }
 
-/// Returns the root module after `changes` edits, each of which changes the next module's input.
+/// Returns the root module's source after `changes` edits. Each edit increments the `release` input
+/// of one child module, in round-robin order.
 fn root_module(modules: usize, changes: usize) -> String {
     let (rounds, changed) = (changes / modules, changes % modules);
     format!(

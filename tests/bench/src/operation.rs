@@ -102,8 +102,10 @@ pub(super) struct Measurement {
     /// Increase in allocated memory since before the stack was created, in bytes per resource. This
     /// is the maximum over all members.
     pub held_bytes_per_resource: f64,
-    /// Each member's highest increase in allocated memory since before the stack was created, in
-    /// bytes per resource. Sampled twice per second, and includes the earlier operations.
+    /// Peak memory growth of each member, in allocated bytes per resource.
+    ///
+    /// The baseline is taken before the stack is created, so the peak may come from an earlier
+    /// operation. Sampled twice per second.
     pub peak_held_bytes_per_resource: Vec<f64>,
     /// Number of memory allocations per resource. This is the maximum over all members.
     pub allocations_per_resource: f64,
@@ -196,8 +198,9 @@ impl StackBenchmark<'_> {
         committed: Duration,
         converged: Duration,
     ) -> Result<Measurement, String> {
-        // Read `usage` first. Collecting the counters waits for the members' next log line, and
-        // that delay must not count towards the operation.
+        // Capture `usage` first. Members publish their counters in their logs, so
+        // `collect_counters` waits for the next log line. That wait must not count towards the
+        // operation.
         let after = UsageSnapshot {
             usage: ClusterUsage::capture(self.testbed)?,
             counters: collect_counters(&self.testbed.cluster),

@@ -91,8 +91,8 @@ impl Shape {
     /// Renders the template as single-line JSON, which is also valid YAML.
     ///
     /// `change` selects the resources that get a different property value than in the base
-    /// template. `Shape::Group` is special: unless `change` is `Change::All`, the group gains as
-    /// many members as `change` would have modified.
+    /// template. For `Shape::Group`, `Change::One` and `Change::Percent` instead grow the group by
+    /// one member or one percent.
     pub(super) fn template(self, size: usize, change: Change) -> String {
         if self == Self::Group {
             return group_template(size, change);
@@ -149,7 +149,7 @@ fn random_dependencies(rng: &mut SeededRng, n: usize) -> Vec<usize> {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Change {
     Nothing,
-    /// The last resource, which has no dependents in any shape.
+    /// Only the last resource changes. That resource never has dependents.
     One,
     /// One percent of the resources change: the last resource, and every hundredth resource before
     /// it.

@@ -8,7 +8,8 @@ use serde_json::Value;
 /// How a request fails when it matches a fault.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum FailureMode {
-    /// The request does not fail. Only the fault's delay and listing options apply.
+    /// The request does not fail. The fault can still delay the response, or change how a list is
+    /// filtered and paginated.
     DelayOnly,
     /// The fake responds with this HTTP status without executing the request.
     FailBefore(u16),
@@ -45,8 +46,7 @@ pub struct Fault {
 pub(crate) struct FaultEffects {
     pub(crate) before: Option<u16>,
     pub(crate) after: Option<u16>,
-    /// The response body to send if the fault rejects the request without executing it. The
-    /// `before` field holds the HTTP status.
+    /// The response body to send if the fault rejects the request without executing it.
     pub(crate) body: Option<Value>,
     pub(crate) ignores_filters: bool,
     pub(crate) page_size: Option<usize>,

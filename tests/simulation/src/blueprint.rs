@@ -185,9 +185,9 @@ pub struct BlueprintGenerator<'a> {
     /// Whether to generate dependency chains, in which each resource depends on the previous
     /// resource. Each new revision of such a stack then edits most of its resources.
     pub chains: bool,
-    /// Whether generated resources may override the rules for when destroying an object needs
-    /// approval. `stateful` overrides the resource type's default, and `allow_destructive_repair`
-    /// overrides the stack's default.
+    /// If `true`, generated resources may set `stateful` and `allow_destructive_repair`, which
+    /// control whether destroying an object needs approval. They override the defaults of the
+    /// resource type and the stack, respectively.
     pub consent: bool,
 }
 

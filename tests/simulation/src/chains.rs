@@ -1,5 +1,5 @@
-//! The rules for updates that are assigned in a batch. The simulation's reference model computes
-//! these rules from the stored rows alone, in order to check the state machine.
+//! The reference model's rules for batched updates. These rules read only the stored rows, so they
+//! provide an independent check of the state machine.
 //!
 //! A *chunk* is a batch of actions that an engine runs in dependency order without contacting the
 //! leader. A *follower* is an update that is not the first step of its chunk.
@@ -21,8 +21,7 @@ pub fn is_follower(row: &InstanceRow) -> bool {
     })
 }
 
-/// Returns whether `result` counts as a success within a chunk (a batch of dependent actions), so
-/// that the engine may start the actions that depend on this action.
+/// Returns whether `result` lets the engine continue with the dependent actions in the same batch.
 pub fn is_success(action: Action, result: &ActionResult) -> bool {
     match result {
         ActionResult::Done(done) => {
@@ -33,11 +32,12 @@ pub fn is_success(action: Action, result: &ActionResult) -> bool {
     }
 }
 
-/// Returns why an engine must decline a batched update, or `None` if the update may run.
+/// Returns why an engine must decline a batched update, or `None` if the update may run. The reason
+/// is also a label in the coverage statistics.
 ///
-/// The update was assigned before the earlier actions in its batch had produced `inputs`. The
-/// engine declines if `inputs` are not the values that the assignment expected, or if the object is
-/// already up to date with them. The returned reason is also a label in the coverage statistics.
+/// A batched update is assigned before its `inputs` are final. If the assignment predicted the
+/// inputs, the engine declines when the prediction was wrong. Without a prediction, the engine
+/// declines when the object is already up to date.
 pub fn decline_reason(
     model: &ReferenceModel,
     row: &InstanceRow,

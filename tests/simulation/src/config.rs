@@ -46,7 +46,7 @@ pub struct Config {
     /// Whether changes take many log entries to propagate through a stack. If set, dependency
     /// graphs are dense and `per_entry`, the limit on work per log entry, is very low.
     pub deep: bool,
-    /// Whether operators import existing objects.
+    /// If `true`, the simulated operators import existing objects.
     pub imports: bool,
     /// Whether revisions rename resources.
     pub renames: bool,
@@ -60,10 +60,11 @@ pub struct Config {
     /// If set, providers may falsely demand a replacement or report an object as missing. The run
     /// also generates plans, automatic revisions and approvals.
     pub consent: bool,
-    /// Whether most plans prescribe the exact actions and their order, as Terraform plans do.
+    /// If `true`, most generated plans specify the exact actions and their order, as Terraform
+    /// plans do.
     pub dictated_actions: bool,
-    /// Whether each stack is a dependency chain. Revisions then edit most resources, so that the
-    /// leader assigns the updates in batches (chunks).
+    /// If `true`, each stack is a dependency chain and each revision edits most of its resources.
+    /// This makes the leader assign updates in batches (chunks).
     pub chains: bool,
     /// Number of steps to run before fault injection stops.
     pub steps: u64,
@@ -148,8 +149,8 @@ impl Config {
         self
     }
 
-    /// Gives resources hooks, and makes the actions of the first simulated resource type wait for
-    /// an external signal. Also starts the cluster at the newest feature level, which these
+    /// Enables hooks on resources, and makes the actions of the first simulated resource type wait
+    /// for an external signal. Also starts the cluster at the newest feature level, which these
     /// features require.
     pub fn with_signals(mut self) -> Self {
         self.signals = true;
@@ -211,14 +212,14 @@ impl Config {
         self
     }
 
-    /// Makes physical ids unique only within a scope, so that unrelated objects in different scopes
-    /// report the same id.
+    /// Makes physical ids unique only within a scope. Unrelated objects in different scopes can
+    /// then have the same id.
     pub fn with_scoped_ids(mut self) -> Self {
         (self.level, self.upgrade_at_step) = (NEWEST, None);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
             // Enable `can_probe`, so that the provider determines the outcome of an interrupted
-            // call. Otherwise an operator would have to supply the object's id, which would lack
-            // the scope that makes the id unique.
+            // call. Otherwise an operator would have to identify the object. Operators supply only
+            // an id, which is ambiguous without its scope.
             (kind.scoped_ids, kind.id_is_name, kind.can_probe) = (true, false, true);
         }
         self
@@ -235,8 +236,9 @@ impl Config {
 
     /// Sets up the run to test that objects are destroyed only with a user's consent.
     ///
-    /// The run generates plans, automatic revisions, approvals, and settings that allow destruction
-    /// in advance. Providers sometimes falsely demand a replacement or report an object as missing.
+    /// The run generates plans, automatic revisions, approvals, and opt-in settings such as
+    /// `allow_destructive_repair`. Providers sometimes falsely demand a replacement or report an
+    /// object as missing.
     ///
     /// Most runs also get cascading replacements, renames, objects marked as unhealthy, imports or
     /// hooks. Every fifth run upgrades the cluster's feature level partway through.

@@ -24,7 +24,7 @@ use crate::reference::{ReferenceModel, has_pending_changes};
 use crate::world::World;
 use ledger::{Ledger, StagedItems};
 
-/// The name of the invariant that every destruction of a stateful object has consent.
+/// The name of this module's main invariant, as shown in violation reports.
 pub const LAW: &str = "no stateful object is destroyed without consent";
 
 /// A committed log entry, with the states before and after the entry.
@@ -44,8 +44,8 @@ pub struct ConsentOracle {
     in_use: BTreeSet<InstanceId>,
     /// Resources whose stateful object was reported missing, and has not been recreated yet.
     recreating: BTreeSet<ResourceId>,
-    /// Obsolete instances that may be deleted without a violation, because their deletion had
-    /// consent or needed none. An instance stays in this set even if that consent later expires.
+    /// Obsolete instances that the cluster is allowed to delete, because the deletion had consent
+    /// or needed none. An instance stays in this set even if that consent later expires.
     released: BTreeSet<InstanceId>,
 }
 
@@ -110,10 +110,9 @@ impl ConsentOracle {
         let was_stateful = old.is_none_or(|old| is_stateful(entry.before, old, world));
         let is_current = row.role == Role::Current;
         let was_current = old.is_some_and(|it| it.role == Role::Current);
-        // Normally, destroying an instance needs consent only if its create succeeded. Recreating
-        // an object that was reported missing is an exception. The report may have been false, and
-        // the failed create may have found the original object. Destroying the new instance would
-        // then destroy the original.
+        // An instance whose create failed can normally be destroyed without consent. This is unsafe
+        // when recreating an object that was reported missing. If the report was false, the new
+        // instance may refer to the original object, so consent is required.
         let is_suspect = was_current && row.seen_present && self.recreating.contains(&row.resource);
         let needs_consent = (self.in_use.contains(&id) || is_suspect)
             && was_stateful
@@ -200,9 +199,9 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     if is_lost(entry, id) || (is_observed && is_repaired) {
         ledger.record_drift(name);
     }
-    // `disturbed` lists the resources whose actions may wait for approval without that being a
-    // violation. Add this resource if the repair of earlier drift starts now. Also add it if the
-    // object's state is unknown, because reading the object may reveal drift.
+    // A drift repair is allowed to wait for approval, so add the resource to `disturbed` when the
+    // repair starts. Do the same if the object's state is unknown, because reading the object may
+    // reveal drift.
     let is_unknown = new.is_some_and(|it| it.observed == ObservedState::Unknown && it.seen_present);
     if (old.drift.is_some() && is_repaired) || is_unknown {
         ledger.disturbed.insert(name.clone());
@@ -215,8 +214,8 @@ fn record_instance_change(ledger: &mut Ledger, entry: &Entry, id: InstanceId) {
     }
 }
 
-/// Checks that no row stores approvals or other consent data. Applies while the cluster's feature
-/// level predates consent, because the rows must then match those of the previous release.
+/// Checks that no row stores approvals or other consent data. Until the cluster enables
+/// `Feature::ConsentRequired`, its rows must match those of the previous release.
 fn check_no_consent_is_stored(model: &ReferenceModel) -> Result<(), Violation> {
     let is_empty = (model.stacks.values()).all(|row| row.consent == Default::default())
         && (model.instances.values()).all(|row| row.consent == Default::default())

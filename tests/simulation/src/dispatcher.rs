@@ -14,8 +14,8 @@ pub trait SimDispatcher {
     fn elected(&mut self, machine: &StateMachine);
     /// Returns the next batch of assignments, which is empty if no work can be assigned.
     fn decide(&mut self, machine: &StateMachine, now_ms: u64) -> Vec<AssignItem>;
-    /// Called when the oldest uncommitted batch from `decide` is applied. `results` says whether
-    /// each assignment was accepted.
+    /// Called when a batch proposed by `decide` has been committed and applied. Batches are
+    /// reported oldest first. `results` says whether each assignment was accepted.
     fn decided(
         &mut self,
         machine: &StateMachine,

@@ -366,9 +366,8 @@ impl Engine {
         Some((call, inputs, content.filter(|_| knows_target)))
     }
 
-    /// Returns the value of `attribute` of the resource called `name`, in the same stack as
-    /// `resource`. A result that this engine has just produced takes precedence over the value
-    /// stored in `rows`.
+    /// Resolves the reference `name.attribute` within the stack of `resource`. A result that this
+    /// engine has just produced takes precedence over the value stored in `rows`.
     pub fn resolve_reference(
         &self,
         reference: &ReferenceModel,
@@ -471,12 +470,12 @@ impl Engine {
     }
 }
 
-/// The environment in which an engine takes a step.
+/// The parts of the simulation that an engine can access while running an action.
 pub struct EngineEnv<'a> {
     /// The current time on the state machine's clock.
     pub now_ms: u64,
     pub world: &'a mut World,
-    /// Calls that their engine has abandoned but that may still take effect.
+    /// Provider calls that no engine is waiting for anymore, but that may still take effect.
     pub late_calls: &'a mut Vec<Call>,
     /// The rows of the engine's replica.
     pub rows: &'a Rows,
@@ -485,11 +484,11 @@ pub struct EngineEnv<'a> {
 }
 
 impl EngineEnv<'_> {
-    /// Before the call `next` runs, finishes the calls that a dead engine left running for the same
-    /// instance. Applies only to providers whose calls outlive their engine.
+    /// Finishes any calls that a dead engine left running on the instance that `next` targets.
+    /// Applies only to providers whose calls outlive their engine.
     ///
-    /// Only the host that started such a call can wait for it. If `next` attempts the same change
-    /// from another host, a violation is recorded.
+    /// An engine can wait only for calls that were started on its own host. Repeating the same
+    /// change from another host is therefore recorded as a violation.
     pub fn complete_lost_calls(&mut self, next: &Call) {
         if !self.world.kinds[next.kind].outlives_engine {
             return;

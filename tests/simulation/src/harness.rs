@@ -16,7 +16,7 @@ use super::sim::Sim;
 use crate::dispatcher::SimDispatcher;
 use crate::sim::steps::{Step, plan};
 
-/// The result of running a history.
+/// The result of a simulation run.
 pub struct RunResult {
     pub coverage: Coverage,
     /// The invariant violation that ended the run, if any.
@@ -123,8 +123,9 @@ fn shrink(
     steps
 }
 
-/// Runs the history for `seed` and returns its coverage and number of log entries. If an invariant
-/// is violated, returns the trace of the shrunk history as the error.
+/// Runs the simulation for `seed` and returns its coverage and number of log entries. If an
+/// invariant is violated, minimizes the failing sequence of steps and returns its trace as the
+/// error.
 pub fn check_seed(
     seed: u64,
     config: &Config,

@@ -140,10 +140,9 @@ fn check_references(rows: &Rows, model: &ReferenceModel) -> Result<(), Violation
             | RowKey::Retry(RetrySubject::Instance(id)) => model.instances.contains_key(id),
             RowKey::Retry(RetrySubject::Resource(id)) => model.resources.contains_key(id),
             RowKey::Revision(stack, _) => model.stacks.contains_key(stack),
-            // An undo row holds the rollback data of a revision, so that revision should exist.
-            // However, undo rows are cleaned up gradually and can outlive an expired revision.
-            // Revisions expire oldest first, so accept such a row only if no older revision
-            // remains.
+            // An undo row holds a revision's rollback data. The revision must either exist or have
+            // expired, since undo rows are cleaned up gradually. Revisions expire oldest first, so
+            // a missing revision cannot have expired while an older revision still exists.
             RowKey::Undo(stack, revision, _) => {
                 let kept =
                     RowKey::Revision(*stack, Revision(0))..RowKey::Revision(*stack, *revision);
@@ -160,8 +159,8 @@ fn check_references(rows: &Rows, model: &ReferenceModel) -> Result<(), Violation
     Ok(())
 }
 
-/// Checks that each resource requires exactly the resources that it references or lists in
-/// `depends_on`.
+/// Checks that each resource's stored dependencies (`requires`) equal its declared dependencies:
+/// its references plus `depends_on`.
 fn check_dependencies_declared(model: &ReferenceModel) -> Result<(), Violation> {
     for (id, row) in &model.resources {
         let desired = row.desired.as_ref();

@@ -252,9 +252,9 @@ impl Sim {
         check_state(&self.rows, &after)?;
         check_running_actions(&after)?;
         compare(&self.machine, &after)?;
-        // The simulated world uses each object's dependencies to check the order of provider calls.
-        // When a resource settles, its dependencies can change without any call, so the world would
-        // not notice. Collect the current dependencies to pass them on.
+        // Collect each up-to-date (settled) resource's dependencies for `self.world`, which uses
+        // them to check the order of provider calls. The world sees only provider calls, but
+        // dependencies can also change without a call.
         let dependency_updates: Vec<_> = after
             .settled
             .iter()
@@ -266,9 +266,9 @@ impl Sim {
                 ))
             })
             .collect();
-        // `dependency_updates` covers only instances that are settled now. An instance can also
-        // settle and then be unsettled by a queued change, all within the same log entry. Collect
-        // the dependencies of those instances too.
+        // Also collect the dependencies of instances that were up to date only briefly. Within one
+        // log entry, an instance can become up to date and then be outdated by a queued change.
+        // `dependency_updates` misses such instances.
         let briefly_settled: Vec<_> = match &command.kind {
             CommandKind::Advance => after
                 .instances
@@ -397,9 +397,10 @@ impl Sim {
                     ..
                 }
             );
-            // Deleting an object that still has dependents is normally a violation. Allow it for a
-            // delete-before-create replacement. Once the delete has begun, the dependents are
-            // already detached, so keep allowing it even if the desired state changes.
+            // Deleting an object that still has dependents is a violation, except in a
+            // delete-before-create replacement. Once the delete has begun, keep the exemption even
+            // if the desired state changes, because the dependents have already lost their link to
+            // the object.
             if first || after.deletes_before_create(*id) {
                 self.world.early_delete_allowed.insert(id.0);
             } else if row.assignment.is_none() && !row.delete_begun {
@@ -438,9 +439,9 @@ impl Sim {
         })
     }
 
-    /// Returns the staged changes to resource `name` that the last log entry applied. A large
-    /// change is stored (staged) first, and then applied over several entries. `old` holds the rows
-    /// from before the last entry.
+    /// Returns the staged changes to resource `name` that took effect in the last log entry. A
+    /// large change is stored (staged) first, and then applied over several entries. `old` holds
+    /// the rows from before the last entry.
     fn applied_staged_items<'o>(
         &'o self,
         old: &'o Rows,

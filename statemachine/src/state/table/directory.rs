@@ -3,8 +3,7 @@
 //! Pages are grouped into *segments* of consecutive page numbers. A lookup finds the segment by
 //! binary search, and then indexes into the segment.
 
-/// The number of consecutive page numbers that one `Segment` covers. A table with a million ids
-/// needs about five segments.
+/// Number of consecutive pages per `Segment`. A table with a million ids needs about five segments.
 const SEGMENT_PAGES: u64 = 4096;
 
 #[derive(Clone, Debug)]

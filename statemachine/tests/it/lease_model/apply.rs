@@ -31,8 +31,8 @@ impl State {
                 }
             }
         }
-        // Update only the leader that has a quorum. A partitioned leader does not learn of the
-        // commit, even if it proposed the entry.
+        // Only the leader that has a quorum learns of the commit. A partitioned leader does not,
+        // even if it proposed the entry.
         if let Some(leader) = self.active_leader() {
             self.sync_leader(leader);
         }
@@ -138,8 +138,8 @@ impl State {
         });
     }
 
-    /// Applies a report. If its fencing token is stale, checks that it changes nothing except
-    /// possibly the physical id.
+    /// Applies a report. Also checks that a report with a stale fencing token changes at most the
+    /// physical id.
     pub(crate) fn apply_report(&mut self, params: &Params, report: Report) {
         let before = self.rows;
         let current = before[report.instance]

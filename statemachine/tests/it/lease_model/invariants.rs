@@ -6,8 +6,8 @@ use super::params::Params;
 use super::state::{INSTANCES, Observed, State, Violation, Work};
 use super::step::Step;
 
-/// The name of the property that a converged state is reachable. Every model run must satisfy this
-/// property. The other reachability properties apply only to runs in which a lease can expire.
+/// Name of the property "a converged state is reachable", which every model run must satisfy. The
+/// other reachability properties apply only to runs in which a lease can expire.
 pub(crate) const CONVERGED: &str = "the model converges";
 
 impl Model for Params {

@@ -246,12 +246,12 @@ fn late_effects_without_fencing_violate_invariants() {
     expect_violation("late effects without fencing", params);
 }
 
-/// An engine's registration times out, so it registers again and gets a lease. Only then is the
-/// first registration committed.
+/// An engine's registration times out, so the engine registers again and gets a lease. Only then is
+/// the first request committed.
 ///
-/// The first registration must be rejected, because the incarnation that it expects to replace is
-/// outdated. Otherwise it would end the new incarnation in the middle of a call, and two engines
-/// could run the same action until the engine's replica caught up.
+/// Each request names the registration (incarnation) to replace, so the delayed request is stale
+/// and must be rejected. Accepting the request would end the new lease in the middle of a call. A
+/// second engine could then run the same action until the first engine's replica caught up.
 #[test]
 fn delayed_registration_does_not_end_newer_incarnation() {
     let faults = Faults {

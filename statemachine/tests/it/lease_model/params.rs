@@ -4,26 +4,25 @@
 pub(crate) const LEASE_TICKS: u8 = 2;
 /// Number of ticks during which an aborted call may still take effect.
 pub(crate) const LATE_EFFECT_TICKS: u8 = 1;
-/// A slow clock misses at most one tick in a window of this many ticks.
+/// Limits clock drift: a slow clock misses at most one out of every `SLOW_WINDOW` ticks.
 pub(crate) const SLOW_WINDOW: u8 = 4;
 
 /// How many times each fault may occur. These limits keep the state space finite.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) struct Faults {
-    /// The leader proposes to expire an engine that has missed its heartbeats.
+    /// How many times the leader may propose to expire an engine that has missed its heartbeats.
     pub(crate) expiries: u8,
-    /// An engine crashes, and a new process registers.
+    /// How many times an engine may crash and register again as a new process.
     pub(crate) crashes: u8,
-    /// An engine times out and retries its registration while the first attempt may still be
-    /// committed.
+    /// How many times an engine may retry a timed-out registration that could still be committed.
     pub(crate) registration_retries: u8,
-    /// The leader is partitioned and the second leader is elected.
+    /// How many times the leader may be partitioned and replaced by the second leader.
     pub(crate) elections: u8,
-    /// An engine's clock misses a tick.
+    /// How many ticks the engines' clocks may miss.
     pub(crate) slow_ticks: u8,
-    /// A report is delivered again after being applied.
+    /// How many times a report may be delivered again after being applied.
     pub(crate) duplicate_reports: u8,
-    /// A call is interrupted although the engine's lease is valid.
+    /// How many calls may be interrupted while the engine's lease is still valid.
     pub(crate) interrupted_calls: u8,
 }
 
@@ -62,7 +61,7 @@ pub(crate) enum InjectedBug {
     LateReportCounts,
     /// A lost report is not resent.
     ReportSentOnce,
-    /// A registration is accepted without checking which incarnation it expects to replace.
+    /// A registration is accepted even if a newer registration of the engine has been committed.
     RegistrationIgnoresPredecessor,
 }
 
@@ -91,7 +90,8 @@ impl Params {
         self.second_engine_reliable && engine == 1
     }
 
-    /// Returns whether engines compute the lease correctly from a heartbeat response.
+    /// Returns `false` if an injected bug affects the lease that an engine derives from a heartbeat
+    /// response.
     pub(crate) fn computes_lease_correctly(&self) -> bool {
         !self.has_bug(InjectedBug::LeaseFromReceipt) && !self.has_bug(InjectedBug::NoQuorumCheck)
     }

@@ -14,7 +14,8 @@ impl State {
             .all(|instance| self.rows[instance].settled() && self.world.objects[instance] == 1)
     }
 
-    /// Returns whether the state has converged with no calls, reports or late effects outstanding.
+    /// Returns whether the state has converged, no call or report is in flight, and no aborted call
+    /// can still take effect.
     pub(crate) fn is_quiescent(&self, params: &Params) -> bool {
         let replica = self.replica();
         let idle = |engine: &Engine| engine.call.is_none() && engine.replica == replica;

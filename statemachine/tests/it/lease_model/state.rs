@@ -180,9 +180,9 @@ pub(crate) struct LateCall {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub(crate) struct World {
     pub(crate) objects: [u8; 2],
-    /// The highest fencing token of any call that took effect.
+    /// For each instance, the highest fencing token of any call that took effect.
     pub(crate) newest: [Index; 2],
-    /// The highest fencing token that the provider has seen.
+    /// For each instance, the highest fencing token that the provider has seen.
     pub(crate) fence: [Index; 2],
 }
 
@@ -305,9 +305,9 @@ impl State {
             if !engine.registering {
                 engine.floor = 0;
             }
-            // Drop a heartbeat response in transit if it would not extend the engine's lease. The
-            // lease that it grants and the current lease expire at the same rate, so the response
-            // cannot become useful later.
+            // Drop a heartbeat response in transit if it would not extend the engine's lease. Each
+            // tick shortens the offered lease and the current lease equally, so the response cannot
+            // become useful later.
             let (lease, exact) = (engine.lease, params.computes_lease_correctly());
             engine.beat = engine.beat.filter(|beat| {
                 !exact || (beat.age + beat.quorum_age).saturating_add(lease) < LEASE_TICKS

@@ -11,15 +11,15 @@ use super::state::{
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(crate) enum Step {
-    /// The clock advances. At most one engine's clock misses the tick.
+    /// Time advances by one tick. The clock of engine `slow`, if given, misses the tick.
     Tick {
         slow: Option<usize>,
     },
     /// An engine sends a heartbeat and the leader accepts it.
     ///
-    /// The model delivers the heartbeat immediately, which is the worst case for safety. A delay
-    /// would start the leader's timeout later, so the engine's lease would end even earlier in
-    /// comparison.
+    /// The model delivers the heartbeat immediately, which is the worst case for safety. The engine
+    /// measures its lease from when the heartbeat is sent, and the leader from when it arrives. A
+    /// delay would only widen the safety margin.
     Heartbeat {
         leader: usize,
         engine: usize,

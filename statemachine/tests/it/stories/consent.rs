@@ -11,9 +11,10 @@ fn instances(list: &str) -> Vec<InstanceId> {
         .collect()
 }
 
-/// Parses the consent of a change: `plan=INSTANCES` lists the instances that a plan may destroy,
-/// and `replace=INSTANCES` those that a plan must replace. `scaling` consents to removals only, and
-/// `withheld` consents to nothing.
+/// Parses a scenario argument that specifies which destructive actions a change may perform.
+///
+/// `plan=INSTANCES` allows destroying the listed instances, and `replace=INSTANCES` forces their
+/// replacement. `scaling` allows only removals. `withheld` approves no destructive action.
 pub(crate) fn parse(word: &str) -> Option<Consent> {
     let plan = |destroy, replace| Consent::Plan {
         approval: Approval {

@@ -31,7 +31,7 @@ pub(crate) struct ScenarioRunner {
     /// The namespace of the `demo` stack that the commands operate on.
     namespace: String,
     stack: Option<StackId>,
-    /// The latest assignment for each resource name and action, as an engine would remember it.
+    /// The latest assignment for each resource name and action. Simulates an engine's local copy.
     assignments: BTreeMap<(String, String), AssignmentView>,
 }
 
@@ -68,7 +68,8 @@ impl ScenarioRunner {
                     capacity: 8,
                     offers: offered.map(|name| (*name).into()).collect(),
                     labels: Vec::new(),
-                    // With `after I`, the registration is accepted only if `I` is the current
+                    // The optional argument `after N` names the previous registration (incarnation)
+                    // to replace. The command is rejected unless `N` is the engine's current
                     // incarnation.
                     previous_incarnation: option("after")
                         .map(|i| i.parse().expect("the incarnation should be a number")),

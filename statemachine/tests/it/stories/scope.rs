@@ -23,7 +23,8 @@ fn scope(text: &str) -> IdScope {
     }
 }
 
-/// Splits the arguments of a report into the result arguments and the scope.
+/// Splits the words of a scenario's report line into the words that describe the action's result
+/// and the parsed id scope (`in=`, `holder=` and `shared`).
 pub(crate) fn split<'a>(words: &[&'a str]) -> (Vec<&'a str>, ReportedScope) {
     let (mut result, mut reported) = (Vec::new(), ReportedScope::default());
     for word in words {

@@ -20,7 +20,7 @@ use bytes::Bytes;
 
 use super::consent;
 
-/// Returns the traits of a scenario resource type.
+/// Returns the `TypeTraits` for a resource type name used in scenarios.
 pub(crate) fn traits(type_name: &str) -> TypeTraits {
     let plain = TypeTraits {
         can_probe: true,
@@ -65,12 +65,13 @@ pub(crate) fn traits(type_name: &str) -> TypeTraits {
             replace_only: true,
             ..plain
         },
-        // Like `step`, but a probe can find the object without its id.
+        // Like `step`, this type cannot be updated in place. However, the provider can find the
+        // object without knowing its id.
         "task" => TypeTraits {
             replace_only: true,
             ..plain
         },
-        // A provider whose calls continue after their engine is lost.
+        // A type whose provider calls keep running after the calling engine dies.
         "kept" => TypeTraits {
             outlives_engine: true,
             ..plain
@@ -100,8 +101,8 @@ pub(crate) fn blob(text: &str) -> Blob {
     }
 }
 
-/// If the resource `spec` contains `=in_PLACE`, hashes `PLACE` to a realm number, which stands for
-/// a region of the provider. Returns 0 otherwise.
+/// Returns the number of the provider region (realm) that `spec` selects. For example, `=in_east`
+/// yields a hash of `east`. Returns 0 if `spec` has no `=in_` part.
 fn realm(spec: &str) -> u32 {
     let place = spec.split_once("=in_").map_or("", |(_, place)| place);
     place
@@ -188,9 +189,9 @@ fn resource(text: &str) -> SetResource {
 /// Parses the arguments of a change: resources, removals (`-name`), imports (`import=name=id`) and
 /// options (`on_failure=…`, `timeout=…`, `drift=…`).
 ///
-/// `automatic` marks an automatic revision that no user submitted, `suspend` starts a suspension,
-/// and `suspended` marks its last step.
-/// `opt_in` allows destructive repairs. See [`consent::parse`] for the kinds of consent.
+/// The keyword `automatic` marks a revision that no user submitted. `suspend` marks the first
+/// revision of suspending a stack, and `suspended` marks the last. `opt_in` allows destructive
+/// repairs. See [`consent::parse`] for the kinds of consent.
 pub(crate) fn difference(words: &[&str]) -> Difference {
     let mut difference = Difference::default();
     for word in words {

@@ -1,8 +1,8 @@
 //! Measures the CPU time of background drift checks.
 //!
-//! The checks run continuously, as fast as the leader's rate limit allows. That rate is enough to
-//! check 100,000 objects within the default interval. The result is therefore an upper bound on the
-//! cost for a stack of that size.
+//! The checks run continuously, as fast as the leader's rate limit allows. A stack of 100,000
+//! objects needs no more than this rate at the default check interval, so the result is an upper
+//! bound on its cost.
 
 use std::{
     fs, thread,

@@ -1,8 +1,8 @@
 //! Computes the *floor*: the shortest possible duration of an operation, given its dependencies and
 //! the concurrency and rate limits. Measured times are compared with this bound.
 //!
-//! The floor counts only the necessary API calls, so a run cannot improve its ratio by making extra
-//! calls.
+//! The floor counts only the necessary API calls. Otherwise, redundant calls would raise the floor
+//! and make a run look more efficient.
 
 use std::time::Duration;
 

@@ -38,8 +38,8 @@ pub(super) fn run(flags: &Flags) -> Result<(), String> {
     let testbed = Testbed::with_flags(variables.collect(), &flags.members, &[&capacity])?;
     let groups = flags.objects().div_ceil(OBJECTS_PER_GROUP);
     testbed.write_file(TEMPLATE, &template(groups, "tiny", "m1.nano", false))?;
-    // Describe the workload, from which the shortest possible duration is computed. Count one write
-    // call per object, and ignore reads and the time that a server takes to build.
+    // These figures determine the shortest possible duration. Count one write call per object, and
+    // ignore reads and the time that a server takes to build.
     let engines = Demand {
         actions: groups * OBJECTS_PER_GROUP,
         depth: DEPTH,

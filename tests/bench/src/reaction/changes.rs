@@ -27,8 +27,8 @@ pub(super) struct ChangeSample {
     pub(super) created_outdated: Option<bool>,
 }
 
-/// Measures each kind of change and returns the samples. A change is skipped if it came too late,
-/// after the stack had converged or the resource had been created.
+/// Measures each kind of change and returns the samples. A sample is discarded if the stack had
+/// already converged, or the patched resource already existed, when the change arrived.
 pub(super) fn measure(
     testbed: &Testbed,
     size: usize,
@@ -76,8 +76,8 @@ fn patch(testbed: &Testbed, size: usize, round: u32) -> Result<Option<ChangeSamp
     if created <= changed {
         return Ok(None);
     }
-    // An `updated` event shows that the resource was first created from its definition before the
-    // patch, and then had to be updated.
+    // An `updated` event means that the create used the old definition, so the patch needed a
+    // separate update.
     let outdated = last_event_index(&resource_events, "updated").is_some();
     Ok(Some(ChangeSample {
         committed_ms: committed.as_secs_f64() * 1e3,

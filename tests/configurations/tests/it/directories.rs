@@ -18,7 +18,7 @@ output "cwd" {
 }
 "#;
 
-/// Applies the project, and returns the root module's directory on the member.
+/// Runs `anneal apply`, and returns the root module's working directory on the cluster member.
 fn apply(project: &Project) -> PathBuf {
     project.apply();
     project.output("cwd").as_str().unwrap().into()

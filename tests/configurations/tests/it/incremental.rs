@@ -254,8 +254,8 @@ fn changing_an_input_reads_only_the_instances_of_its_module() {
     project.ok(&["plan", "--refresh", "--detailed-exitcode"]);
 }
 
-/// A Terraform module whose output keeps the value that its input had at the first apply.
-/// `ignore_changes` discards later values.
+/// A Terraform module that always outputs the first input it was applied with. `ignore_changes`
+/// discards later values.
 const PIN: &str = r#"
 variable "value" {}
 resource "terraform_data" "pin" {
@@ -306,9 +306,9 @@ fn data_sources_are_read_again_after_an_attempt_without_stored_objects() {
     // Change the input of `module.region` to `south`. The module ignores changes, so its output
     // stays `north` and the plan must be empty.
     //
-    // Planning takes two attempts. The first has not loaded the stored output yet, so it wrongly
-    // reads the data source through the `south` provider. The second attempt must not reuse that
-    // result, or the plan would destroy both items.
+    // The planner's first attempt lacks the stored output, so it wrongly reads the data source
+    // through the `south` provider. The second attempt must read the data source again. Reusing the
+    // first result would plan to destroy both existing objects.
     project.edit(r#"= "north""#, r#"= "south""#);
     project.edit(r#"region["north"]"#, "region[module.region.value]");
     project.assert_no_changes();

@@ -256,8 +256,8 @@ fn drift_of_a_skipped_dependent_is_not_healed_with_unreviewed_inputs() {
     project.cloud.set_value("b", 9);
     let check = project.anneal().run(&["stack", "check", ROOT]);
     assert!(check.out.contains("rehearsal_thing.b"), "{check:#?}");
-    // `stack check` must not trigger a repair of `b`. Apply again, which waits for any such repair
-    // to finish, so that the assertion below would detect it.
+    // `stack check` must not trigger a repair of `b`. A second apply waits for running work, so an
+    // unwanted repair would show up in the assertion below.
     project.ok(&targeted);
     assert_eq!(project.cloud.take_changes(), ["update a"]);
     assert_applies(&project, &[], &["update b"]);

@@ -48,28 +48,26 @@ pub(super) struct Ledger {
     marked: BTreeSet<InstanceId>,
     /// Resources that a user or a scaling signal has removed.
     removed: BTreeSet<Text>,
-    /// Resources that a user changed by submitting directly, without a plan, and their transitive
-    /// dependents. Such a submission implies consent to replace them.
+    /// Resources that a user changed without a plan, and their transitive dependents. A change
+    /// without a plan implies consent to replace all of these resources.
     submitted: BTreeSet<Text>,
-    /// Resources that were up to date, but must now change because of drift or an automatic
-    /// revision. No user requested the new change. Permission to destroy an object during an
-    /// earlier change therefore does not apply.
+    /// Resources that were up to date, but must change again without a user's request, because of
+    /// drift or a revision that Anneal generated. Consent given for an earlier change does not
+    /// cover the new change.
     repairing: BTreeSet<Text>,
-    /// Resources for which waiting for approval is not a violation. Only changes that a user
-    /// submits directly must never wait. These resources have a pending change with another cause,
-    /// such as drift or a plan.
+    /// Resources that are allowed to wait for approval, because their pending change comes from a
+    /// source such as drift or a plan. In contrast, a change that a user submits directly must
+    /// never wait.
     pub(super) disturbed: BTreeSet<Text>,
     /// Resources that the current log entry changes without a user's request, for example to repair
-    /// drift. `propagate` drains this set, and treats the resources' dependents as automatically
-    /// changed too.
+    /// drift. `propagate` drains this set and applies the same rules to their dependents.
     newly_automatic: BTreeSet<Text>,
-    /// Resources whose drift the current entry starts to repair.
+    /// Resources for which the current log entry starts a drift repair.
     newly_drifted: BTreeSet<Text>,
-    /// Instances that were up to date and then drifted, or whose dependency drifted. An approval
-    /// from before the drift does not permit replacing them.
+    /// Instances whose earlier approvals no longer permit a replacement. An up-to-date instance is
+    /// added when the instance or one of its dependencies drifts.
     overtaken: BTreeSet<InstanceId>,
-    /// Set if the log entry being processed is a change that a user submitted directly, instead of
-    /// by applying a plan.
+    /// Set if the current log entry is a change that a user submitted without a plan.
     is_submitting: bool,
     /// Whether the stack's pending changes may date from before the cluster began to require
     /// consent for destroying objects. Such changes are assumed to have consent. Cleared when the
@@ -104,8 +102,8 @@ impl Ledger {
         }
     }
 
-    /// Returns whether the resource's pending change was caused only by a user editing or removing
-    /// the resource. Such a change must never wait for approval, unlike a change caused by drift.
+    /// Returns whether a user's edit or removal is the sole cause of the resource's pending change.
+    /// Such a change must never wait for approval, unlike a change caused by drift.
     pub(super) fn is_plain(&self, model: &ReferenceModel, id: ResourceId) -> bool {
         let name = &model.resources[&id].name;
         match model.is_desired(id) {
@@ -189,8 +187,8 @@ impl Ledger {
         for instance in &self.marked {
             let row = entry.before.instances.get(instance);
             if let Some(row) = row.filter(|row| row.drift == Some(ReportedDrift::Marked)) {
-                // An instance that an operator marked as unhealthy is replaced at the stack's next
-                // change. This is that change, so record the resource as affected.
+                // An operator marked this instance as unhealthy, so any change to the stack
+                // replaces it. Record the resource as affected by the current change.
                 let name = &entry.before.resources[&row.resource].name;
                 self.disturbed.insert(name.clone());
                 self.repairing.clear();
@@ -211,11 +209,10 @@ impl Ledger {
         }
     }
 
-    /// Records that a user applied a plan, which permits destroying only the instances that the
-    /// plan lists.
+    /// Records that a user applied a plan, which permits destroying only the listed instances.
     ///
-    /// Earlier changes that were submitted without a plan implied permission to replace their
-    /// resources. The plan withdraws that permission, unless the stack still has changes queued.
+    /// Also revokes the implicit consent from earlier changes that had no plan. If the stack still
+    /// has queued changes, that consent stays valid.
     fn record_plan(
         &mut self,
         id: StackId,
@@ -265,9 +262,9 @@ impl Ledger {
         self.newly_automatic.insert(name.clone());
     }
 
-    /// Extends the changes recorded for this log entry to all transitive dependents, because a
-    /// change also affects the resources that reference the changed resource. For example, the
-    /// dependents of a resource in `submitted` are added to `submitted`.
+    /// Adds the transitive dependents of each changed resource to the same sets as that resource,
+    /// because the change affects them too. For example, if a user edits a network, the servers
+    /// that reference the network also count as `submitted`.
     pub(super) fn propagate(&mut self, id: StackId, entry: &Entry, is_enforced: bool) {
         let mut automatic = std::mem::take(&mut self.newly_automatic);
         let mut drifted = std::mem::take(&mut self.newly_drifted);
@@ -302,9 +299,9 @@ impl Ledger {
 
     /// Discards the records of changes that have finished.
     ///
-    /// A resource leaves `repairing` and `disturbed` when it matches the newest revision. When the
-    /// whole stack has converged, every permission to destroy an object expires, except for
-    /// instances that are marked unhealthy.
+    /// Resources that match the newest revision are removed from the `repairing` and `disturbed`
+    /// sets. When the whole stack has converged, every permission to destroy an object expires,
+    /// except for instances that are marked unhealthy.
     pub(super) fn expire(&mut self, id: StackId, model: &ReferenceModel) {
         self.repairing.retain(|name| !is_settled(id, model, name));
         self.disturbed.retain(|name| !is_settled(id, model, name));

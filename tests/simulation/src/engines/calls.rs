@@ -370,8 +370,8 @@ pub fn random_failure(
     }
 }
 
-/// When an object needs replacement, the report can list other instances that need replacement too.
-/// Returns an arbitrary list for that purpose, which may include unrelated instances.
+/// Picks arbitrary instances for an engine to report as also needing replacement when it requests a
+/// replacement. The instances may be unrelated to the replaced object.
 ///
 /// Protected instances are excluded, because they would block the replacement forever.
 fn cascade_candidates(rows: &Rows) -> Vec<InstanceId> {

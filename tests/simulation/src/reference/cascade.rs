@@ -17,8 +17,8 @@ impl ReferenceModel<'_> {
 
     /// Returns whether the instance's assigned delete can still be cancelled.
     ///
-    /// If the resource is declared again, the engine can decline to start the delete. This applies
-    /// only to the first attempt, and never to a tainted instance.
+    /// If a user adds the resource back to the stack, the engine can decline to start the delete. A
+    /// retried delete, or the delete of a tainted instance, cannot be cancelled.
     pub fn is_delete_revocable(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_first = row.assignment.as_ref().is_some_and(|it| it.first_delete);
@@ -27,8 +27,8 @@ impl ReferenceModel<'_> {
 
     /// Returns whether the instance must be deleted before other work can proceed.
     ///
-    /// This happens in two cases. A dependency is being replaced delete-before-create, and this
-    /// instance must be deleted with it. Or a plan lists the instance in a `DeleteFirst` step.
+    /// This is the case if a plan lists the instance in a `DeleteFirst` step. The same applies if a
+    /// dependency is deleted ahead of its replacement, and that deletion cascades to this instance.
     pub fn is_cascade_deleted(&self, instance: InstanceId) -> bool {
         if self.is_deleted_first(instance) {
             return self.is_deleting(instance) || self.is_idle_and_present(instance);
@@ -52,9 +52,9 @@ impl ReferenceModel<'_> {
         if self.is_never_deleted(instance) || self.is_never_deleted(upstream) {
             return false;
         }
-        // If `instance` will be deleted regardless of `upstream`, always delete `instance` first.
-        // This includes an instance whose deletion has begun. The exception is a first delete
-        // attempt that is still assigned, because the engine may yet decline to run it.
+        // If `instance` is certain to be deleted anyway, delete it before `upstream`. A deletion
+        // that has begun counts as certain, except during its first attempt, which the engine may
+        // still decline.
         let can_be_declined =
             self.is_deleting(instance) && row.assignment.as_ref().is_some_and(|it| it.first_delete);
         if row.role != Role::Current

@@ -38,11 +38,11 @@ impl ReferenceModel<'_> {
         matches!(observed, ObservedState::Present { .. }) && !self.in_flight(instance)
     }
 
-    /// Returns whether the instance is ready to be replaced because its resource's type has
-    /// changed. All dependencies must be settled.
+    /// Returns whether the resource's type has changed and all its dependencies are settled, so
+    /// that the instance is due for replacement.
     ///
-    /// The state machine starts such a replacement immediately if it has consent. So `true` implies
-    /// that the replacement is waiting for approval.
+    /// With consent, the state machine would already have started the replacement. A replacement
+    /// that is still due must therefore be waiting for approval.
     fn is_type_change_due(&self, instance: InstanceId) -> bool {
         let id = self.instances[&instance].resource;
         !self.has_desired_type(instance)

@@ -65,7 +65,7 @@ pub enum Obstacle {
     NotNeeded,
     /// An action is already running on the instance.
     InFlight,
-    /// Some dependencies are unsettled. Holds their number.
+    /// The given number of dependencies are not up to date yet.
     UnsettledDependencies(usize),
     /// The action must wait for actions that are running on dependents. Holds the number of those
     /// dependents.
@@ -82,14 +82,15 @@ pub enum Obstacle {
     DeleteFirst(InstanceId),
     /// The instance's state is unknown, so a provider must read (probe) the object first.
     ProbeFirst,
-    /// The state of this dependency is unknown, so its provider must read (probe) it first.
+    /// The probe must wait until the given dependency, whose state is also unknown, has been
+    /// probed.
     ProbeOrder(InstanceId),
     /// An earlier provider call got no response and may still take effect.
     LateEffect,
     /// The resource must run on the same host as its dependencies, but they are on different hosts.
     HostsDiffer,
-    /// The new object's name is still in use. Holds the old instance that has the name and is
-    /// waiting to be deleted.
+    /// The new object's name is still used by the given old instance, which is waiting to be
+    /// deleted.
     NameHeld(InstanceId),
     /// The retry backoff has not elapsed.
     BackingOff,
@@ -421,9 +422,9 @@ impl<'a> ReferenceModel<'a> {
         })
     }
 
-    /// Returns `None` unless the resource is only waiting for an external signal. Otherwise returns
-    /// `Some(Some(deadline))`, on the state machine's clock, or `Some(None)` if the wait has no
-    /// deadline.
+    /// Returns `Some(deadline)` if the resource has nothing to do but wait for an external signal.
+    ///
+    /// `deadline` is a time on the state machine's clock, or `None` for an unlimited wait.
     pub fn awaits_signal(&self, resource: ResourceId) -> Option<Option<u64>> {
         let awaits = self.signal_wait(resource)?;
         let same = Some(awaits.fingerprint) == self.desired_fingerprint(resource);

@@ -240,7 +240,7 @@ impl ReferenceModel<'_> {
         unknown && !self.needs_operator(upstream) && !failed
     }
 
-    /// Returns the time until which an interrupted provider call may still make an object appear.
+    /// Returns when an object can safely be considered absent after an interrupted provider call.
     /// This is the call's deadline plus the time that a new object can take to show up in listings.
     ///
     /// Returns `None` unless a probe has already looked for the object and found nothing.
@@ -291,8 +291,8 @@ impl ReferenceModel<'_> {
             }
         );
         // In a create-before-delete replacement, keep the old instance until the new instance has
-        // settled. A tainted instance need not wait. Such an instance is left over from a partial
-        // create or a late report, and has no pending replacement.
+        // settled. A tainted instance has no replacement to wait for. Its object is a leftover that
+        // was only partly created, or was reported after its assignment had ended.
         if deposed
             && !first
             && !row.tainted
@@ -343,13 +343,13 @@ impl ReferenceModel<'_> {
         }
     }
 
-    /// Returns whether `downstream` delays the deletion of an instance on which it depends. Applies
-    /// when that instance must be deleted before its replacement is created.
+    /// Returns whether a delete-before-create replacement must wait for the dependent `downstream`
+    /// before deleting the old instance.
     pub fn blocks_early_delete(&self, downstream: InstanceId) -> bool {
         self.in_flight(downstream)
             || self.instances[&downstream].observed == ObservedState::Unknown
-            // If the replacement requires deleting this dependent too, wait for that deletion, even
-            // if it has already failed.
+            // If the replacement requires deleting this dependent too, wait until that delete
+            // succeeds, however often it fails.
             || self.is_cascade_deleted(downstream)
             || (self.is_obsolete(downstream)
                 // This dependent is being deleted for an unrelated reason. Stop waiting once its
@@ -364,9 +364,9 @@ impl ReferenceModel<'_> {
     /// Returns the resource's phase, or `None` if the resource is no longer declared and has no
     /// instances.
     ///
-    /// The model copies two simplifications that let the state machine maintain phases in constant
-    /// time. A resource that only waits for a timer counts as `Waiting`. Blocking a whole stack,
-    /// for example by pausing it, does not change the phases of its resources.
+    /// A resource that only waits for a timer counts as `Waiting`. Pausing or otherwise blocking a
+    /// stack does not change the phases of its resources. Both rules mirror the state machine,
+    /// which relies on them to maintain phases in constant time.
     pub fn phase(&self, resource: ResourceId) -> Option<Phase> {
         let current = self.current.get(&resource).copied();
         if !self.is_desired(resource) {
@@ -423,8 +423,8 @@ impl ReferenceModel<'_> {
         }
         let failed = |(obstacle, subject): &(Option<Obstacle>, RetrySubject)| match obstacle {
             Some(Obstacle::Failed | Obstacle::FailedUntilRetry) => true,
-            // No retry delay blocks the action. If the action failed earlier, it still counts as
-            // failed until the retry is assigned to an engine.
+            // A failed action whose retry is due still counts as failed until the retry is assigned
+            // to an engine.
             None | Some(Obstacle::Stack(_)) => self.has_failed(*subject),
             _ => false,
         };

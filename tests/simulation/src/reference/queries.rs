@@ -1,4 +1,4 @@
-//! Reference model queries about hosts, chunks, revision history and stack status.
+//! Queries on the reference model: hosts, batches of actions, revision history and stack status.
 
 use std::collections::BTreeSet;
 

@@ -17,9 +17,8 @@ use crate::sim::plans::random_actions;
 use crate::users::stack_named;
 
 impl Sim {
-    /// Randomly chooses the origin of a change, which determines the objects that the change may
-    /// destroy. The origin is a direct submission, an applied plan, a scaling signal or an
-    /// automatic revision.
+    /// Randomly marks a change as a direct submission, an applied plan, a scaling signal or an
+    /// automatic revision. Each kind has different permissions to destroy objects.
     ///
     /// A plan approves random instances, so it may approve more or fewer replacements than the
     /// change needs.

@@ -9,12 +9,12 @@ use crate::rng::SimRng;
 use crate::sim::Sim;
 
 impl Sim {
-    /// Assigns a chain of updates to an engine as a single batch. The batch starts with the valid
-    /// update `first` and continues with dependents. Returns `false` if nothing was proposed.
+    /// Assigns `first` and a chain of dependent updates to an engine as a single batch. `first`
+    /// must be a valid assignment. Returns `false` if nothing was proposed.
     ///
     /// Half of the time, the state machine suggests the dependents, and must then accept the whole
-    /// batch. Otherwise they are chosen at random, and the state machine may accept just a prefix.
-    /// The invariant checks verify that prefix.
+    /// batch. Otherwise they are chosen at random. The state machine may then accept only the first
+    /// few updates, and the invariant checks verify that those are valid.
     pub(super) fn assign_chain(
         &mut self,
         first: &AssignItem,
@@ -92,11 +92,11 @@ impl Sim {
         self.register(at)
     }
 
-    /// Counts, for the coverage statistics, how the command `kind` ends the assignment of a batched
-    /// update. For example, the assigned engine may expire.
+    /// Updates the coverage statistics if the command ends a follower's assignment, for example by
+    /// expiring its engine.
     ///
-    /// Only followers count: updates that are queued behind another update in the same batch. The
-    /// term is unrelated to Raft.
+    /// A follower is an update that is queued behind another update in the same batch. The term is
+    /// unrelated to Raft.
     pub(super) fn record_follower_coverage(&mut self, kind: &CommandKind) {
         let machine = self.machine.state();
         let is_follower =

@@ -146,8 +146,8 @@ impl Sim {
     }
 
     /// Returns the current instance of each resource whose dependents are still being notified.
-    /// When a resource becomes settled or unsettled, the state machine may need several log entries
-    /// to notify all dependents.
+    /// Dependents are notified whenever a resource becomes up to date or outdated, which can take
+    /// several log entries.
     fn partly_propagated(&self) -> Vec<InstanceId> {
         let model = self.reference();
         let telling = model.stacks.values().flat_map(|row| &row.settling);
@@ -267,8 +267,8 @@ impl Sim {
         self.report_observation(item)
     }
 
-    /// Reports a drift observation, and checks that it is dropped if the instance has changed since
-    /// it was observed.
+    /// Reports a drift observation. If the instance has changed in the meantime, checks that the
+    /// state machine discards the observation.
     pub fn report_observation(&mut self, item: ObserveItem) -> Result<(), Violation> {
         let model = self.reference();
         let fresh = model

@@ -1,9 +1,9 @@
 //! The final phase of a simulation run. Turns off fault injection and runs the cluster until no
 //! work remains.
 //!
-//! Three conditions must hold. The work ends within a limited number of rounds. The simulated
-//! objects match the users' declarations. An extra round writes no rows. The objects are inspected
-//! directly, because the state machine's records of them could be wrong.
+//! The work must end within a limited number of rounds, and an extra round must write no rows. The
+//! simulated objects must then match the users' declarations. The objects are inspected directly,
+//! because the state machine's records could be wrong.
 
 mod world_comparison;
 
@@ -251,9 +251,9 @@ impl Sim {
             return Ok(done);
         }
         *attempts += 1;
-        // Call `wait_for_retries`, which advances the clock, even if a stack was resubmitted. A
-        // stack may fail and be resubmitted in every round. If that stopped the clock from
-        // advancing, the automatic retries of other stacks would never become due.
+        // Advance the clock with `wait_for_retries` even if a stack was resubmitted. Otherwise, a
+        // stack that is resubmitted in every round would freeze the clock, and the automatic
+        // retries of other stacks would never become due.
         let resubmitted = self.resubmit_failed_stacks(rely_on_retries)?;
         Ok((rely_on_retries && self.wait_for_retries()) || resubmitted)
     }
@@ -513,9 +513,9 @@ impl Sim {
                 })
             });
         let name = match model.apply_obstacle(id) {
-            // `holder` is an old, replaced instance that still has the name that this resource
-            // needs. `holder` blocks the resource even if its object is gone. Drift checks skip
-            // replaced instances, so the cluster does not notice.
+            // The resource needs a name that the replaced instance `holder` still has. Drift checks
+            // skip replaced instances, so the cluster considers the name taken even if `holder`'s
+            // object has disappeared.
             Some(Obstacle::NameHeld(holder)) => exempt.contains(&model.instances[&holder].resource),
             _ => false,
         };

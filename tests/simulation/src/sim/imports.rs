@@ -105,9 +105,9 @@ impl Sim {
 
 /// Returns whether the simulation may import an object into the resource.
 ///
-/// The resource must have no object, or be in an unknown state that a provider read (probe) can
-/// resolve. Without a probe, the state machine could not verify the operator's claim about the
-/// object.
+/// An import is allowed if the resource has no object. If the object's state is unknown, an import
+/// is allowed only if the provider can probe the object. Without a probe, the state machine could
+/// not verify the import.
 fn may_lack_object(model: &ReferenceModel<'_>, id: ResourceId) -> bool {
     let in_doubt = model.current.get(&id).is_some_and(|current| {
         model.instances[current].observed == ObservedState::Unknown

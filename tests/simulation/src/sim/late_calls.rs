@@ -22,9 +22,9 @@ impl Sim {
             call.not_after_ms = call.not_after_ms.max(self.now_ms);
         }
         if self.now_ms > call.not_after_ms {
-            // The call's deadline has passed, so normally drop the call. Occasionally let a create
-            // run anyway, which may produce a duplicate object. The cluster can learn that object's
-            // id from the engine's late report.
+            // Calls past their deadline are usually dropped. Occasionally let a create run anyway,
+            // which may produce a duplicate object. The cluster can learn that object's id from the
+            // engine's late report.
             let capabilities = &self.world.kinds[call.kind];
             let possible =
                 call.verb == CallKind::Create && !capabilities.fences && !capabilities.id_is_name;

@@ -73,8 +73,8 @@ fn random_steps(
 }
 
 impl Sim {
-    /// Counts the plan-related situations in the current state, such as a delete that waits for an
-    /// earlier step. The counts show which situations the run has exercised.
+    /// Records in the coverage statistics which plan features the current state exercises, such as
+    /// a delete that waits for an earlier step.
     pub(super) fn record_plan_coverage(&mut self) {
         if !self.config.dictated_actions {
             return;
@@ -115,8 +115,8 @@ impl Sim {
         self.config.dictated_actions && self.reference().level >= Feature::Configurations.since()
     }
 
-    /// Lets instances converge that an earlier plan told Anneal to skip. Finds a stack with such
-    /// instances and applies an empty plan, which clears the skip list. Returns `false` if no stack
+    /// Finds a stack whose last plan skipped some instances, and applies an empty plan to that
+    /// stack. This clears the skip list, so the instances can converge. Returns `false` if no stack
     /// has skipped instances.
     pub(super) fn plan_skipped_instances(&mut self) -> Result<bool, Violation> {
         let model = self.reference();

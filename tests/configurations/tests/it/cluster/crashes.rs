@@ -40,11 +40,11 @@ locals {
 "#;
 
 const CREATES: [&str; 3] = ["create a", "create b", "create c"];
-/// The cloud's expected change log when Anneal loses the response to `create b` and then adopts the
-/// object.
+/// The changes that the cloud should record when Anneal loses the response to `create b` and then
+/// adopts the object.
 ///
-/// `update b` appears because the cloud does not store all arguments of `b`. The adopted object
-/// therefore differs from the configuration.
+/// The cloud does not store all arguments of `b`, so the adopted object differs from the
+/// configuration. Anneal corrects the difference with `update b`.
 const ADOPTION: [&str; 4] = ["create a", "create b", "update b", "create c"];
 const DELETES: [&str; 3] = ["delete c", "delete b", "delete a"];
 
@@ -141,7 +141,7 @@ fn killing_the_executing_member_repeats_no_change() {
         let is_leader_too = verb == "destroy";
         cluster.make_leader((executor + usize::from(!is_leader_too)) % MEMBERS);
         cluster.kill(executor);
-        // Discard the CLI command, which fails while the host has no engine. The cluster must
+        // Kill the CLI command, which would fail while the host has no engine. The cluster must
         // finish the change by itself once the member has restarted.
         stalled.kill_command();
         cluster.restart(executor);

@@ -1,4 +1,4 @@
-//! The working directory of a stack when the leader changes, and when its host fails.
+//! Tests how a leader change or a host failure affects a stack's working directory.
 
 use std::fs;
 use std::path::PathBuf;

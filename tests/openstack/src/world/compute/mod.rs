@@ -269,8 +269,8 @@ fn limits(world: &World, request: &ApiRequest) -> Value {
         "totalRAMUsed": sum("ram"), "totalCoresUsed": sum("vcpus"), "totalInstancesUsed": servers().count(),
         "totalServerGroupsUsed": groups,
     });
-    // Limits for features that Nova has removed, as `(last microversion that reports them, limit
-    // names)`.
+    // Limits for features that Nova has removed. Each list of limits is reported up to and
+    // including the given microversion.
     let older = [
         (
             35,

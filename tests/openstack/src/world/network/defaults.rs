@@ -13,8 +13,8 @@ use crate::{
 /// into a new group, the placeholder becomes that group's ID.
 const PARENT: &str = "PARENT";
 
-/// The rule templates. The initial set allows all egress, and ingress from within the same default
-/// group.
+/// The rules that are copied into each new security group. Initially, they allow all egress. A
+/// project's `default` group also allows ingress from its own members.
 #[derive(Debug)]
 pub(super) struct DefaultRules(pub(super) Table);
 

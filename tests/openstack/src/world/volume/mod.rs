@@ -27,8 +27,8 @@ pub(crate) use volumes::{create, remove};
 /// Highest supported microversion (3.71).
 const MAX_MICROVERSION: u32 = 71;
 
-/// The state of the fake Cinder. Each object stores its owner in `project_id`. Responses rename
-/// that field to the API extension attribute that Cinder uses for the object's type.
+/// The state of the fake Cinder. Each object stores its owner in `project_id`. Cinder's name for
+/// this field depends on the object type, so the field is renamed in responses.
 #[derive(Debug, Default)]
 pub(crate) struct Volumes {
     volumes: Table,

@@ -36,7 +36,7 @@ fn render(request: &ApiRequest, kind: &Value) -> Value {
     rendered
 }
 
-/// Removes the fields in `names`, which some responses omit.
+/// Removes the given fields from a JSON response object.
 fn without_fields(mut rendered: Value, names: &[&str]) -> Value {
     if let Some(fields) = rendered.as_object_mut() {
         fields.retain(|name, _| !names.contains(&name.as_str()));

@@ -1,4 +1,4 @@
-//! Compares the objects in the simulated world with the declarations at the end of a history.
+//! Checks at the end of a simulation run that the simulated objects match the declared resources.
 
 use std::collections::{BTreeMap, BTreeSet};
 
