@@ -105,9 +105,9 @@ impl Caller {
     /// Calls `send` on one endpoint after another, until a member returns a final response or the
     /// deadline passes.
     ///
-    /// With `ResponseTimeout::Bounded`, the deadline covers the whole call. Otherwise, the clock
-    /// stops while a member is processing the request. If that member dies late in a large change,
-    /// the client therefore still has time to try another member.
+    /// With `ResponseTimeout::Bounded`, the deadline covers the whole call. Otherwise, time spent
+    /// waiting for a member's response does not count. This leaves time to try another member if
+    /// the first member dies near the end of a slow request.
     pub(crate) async fn call<T, F>(
         &self,
         response_timeout: ResponseTimeout<'_>,

@@ -35,7 +35,8 @@ const INQUIRY_BASE: u64 = u64::MAX;
 /// attempt during which the member stops responding but leaves the connection open.
 const MAX_SILENT_LOSSES: u32 = 2;
 
-/// The member that compiles a submitted template, and that the template could therefore crash.
+/// Specifies which member compiles a submitted template. If compilation causes a crash, this is the
+/// member that crashes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum CompiledBy {
     /// The Raft leader compiles the submission. Any other member forwards the submission to the
@@ -51,8 +52,8 @@ pub(crate) enum CompiledBy {
 #[derive(Debug)]
 pub(crate) struct CrashGuard {
     compiled_by: CompiledBy,
-    /// Whether the current attempt has finished uploading the submission. A member that fails
-    /// earlier cannot have crashed while compiling the template.
+    /// Whether the current attempt has finished uploading the submission. Compilation starts after
+    /// the upload, so a failure before then is not blamed on the template.
     uploaded: Arc<AtomicBool>,
     silent_losses: AtomicU32,
     tripped: AtomicBool,
@@ -82,11 +83,11 @@ impl CrashGuard {
         })
     }
 
-    /// Decides whether a failed attempt suggests that the submission crashed a member. If so, stops
-    /// further retries.
+    /// Stops further retries if the gRPC error `status` suggests that the submission crashed a
+    /// member.
     ///
-    /// `member` is the endpoint's status from before the attempt. The status shows whether the
-    /// endpoint was the leader or only forwarded the request.
+    /// `member` is the cluster status that the endpoint reported before the attempt. That report
+    /// shows whether the endpoint was the leader or only forwarded the request.
     pub(crate) fn observe(&self, status: &Status, member: &v1::ClusterStatus) {
         let uploaded = self.uploaded.swap(false, Ordering::Relaxed);
         let is_lost = matches!(
@@ -106,8 +107,8 @@ impl CrashGuard {
         let has_crashed = match reason.as_str() {
             "" if has_leader_elsewhere && self.compiled_by == CompiledBy::Leader => false,
             // An empty reason means that the error came from the gRPC transport, not from a member.
-            // Treat a closed connection as a crash. `Unavailable` is only a keep-alive timeout, so
-            // the member may still be alive.
+            // The code `Unavailable` indicates a keep-alive timeout, so the member may still be
+            // alive. Any other code indicates a closed connection, which counts as a crash.
             "" => status.code() != Code::Unavailable,
             "leader_unreachable" => status.metadata().contains_key(LEADER_LOST),
             _ => return,
@@ -117,8 +118,7 @@ impl CrashGuard {
         self.tripped.store(trips, Ordering::Relaxed);
     }
 
-    /// Returns `true` if this guard stopped the retries, because the submission may have crashed a
-    /// member.
+    /// Returns `true` if the submission may have crashed a member and must not be retried.
     pub(crate) fn has_tripped(&self) -> bool {
         self.tripped.load(Ordering::Relaxed)
     }

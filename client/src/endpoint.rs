@@ -73,7 +73,7 @@ fn is_host_port(item: &str) -> bool {
     (bracketed || plain) && port.parse::<u16>().is_ok_and(|port| port != 0)
 }
 
-/// A channel to an endpoint that adds [`Headers`] to every request.
+/// A gRPC channel, wrapped in an interceptor that adds [`Headers`] to every request.
 pub(crate) type Connection = InterceptedService<Channel, Headers>;
 
 /// Authorization and tracing headers added to every request.

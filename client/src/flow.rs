@@ -1,5 +1,7 @@
-//! Support for flows, which are stacks whose resources are the steps of a workflow. Provides steps
-//! that sleep or wait for a signal, and handles to flows that any process has started.
+//! Support for flows. A flow is a stack whose resources are the steps of a workflow.
+//!
+//! Provides steps that sleep or wait for a signal, and a handle to an existing flow. The flow may
+//! have been started by another process.
 
 use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
@@ -71,9 +73,10 @@ impl Wait {
         self
     }
 
-    /// Chains this wait after the wait resource named `wait`, which must use the same signal name.
-    /// For example, if `wait` receives the first `approved` signal, this wait starts afterwards and
-    /// receives the second.
+    /// Waits for the next signal after the signal that the resource named `wait` received. Both
+    /// resources must use the same signal name.
+    ///
+    /// For example, if `wait` receives the first `approved` signal, this step receives the second.
     pub fn following(self, wait: &str) -> Self {
         self.with("cursor", json!({"get_attr": [wait, "cursor"]}))
     }

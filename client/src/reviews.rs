@@ -36,8 +36,8 @@ impl Submission {
 impl ConfigurationRequest {
     /// Builds the request to pass to [`Client::create_review`] for this change.
     ///
-    /// The cluster stores the variables in `header` with the review. Move ephemeral variables,
-    /// which must not be stored, to the request's `unstored_variables` field.
+    /// The cluster persists every variable in the request's `header`. Ephemeral variables must not
+    /// be persisted, so the caller must move them to the `unstored_variables` field.
     pub fn review_request(&self) -> v1::CreateReviewRequest {
         review_request(self.header.clone(), self.documents())
     }

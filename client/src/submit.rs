@@ -89,9 +89,9 @@ impl Client {
                 .await
             {
                 Ok(committed) => return Ok(committed.into_inner()),
-                // The failed leader had finished compiling the template, so compilation did not
-                // crash it. Resend the submission, but only once. From now on `had_compiled` stays
-                // `true`, so it could not reveal a crash during a second compilation.
+                // The leader died after compiling the template, so compilation was not the cause
+                // and the submission can be resent. Resend only once: after a second crash,
+                // `had_compiled` would still report the success of the first compilation.
                 Err(rejection) if may_resend && crash::had_compiled(&rejection) => {
                     may_resend = false
                 }

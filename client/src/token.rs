@@ -12,7 +12,8 @@ const ID_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyz";
 const SECRET_LENGTH: usize = 44;
 const SECRET_ALPHABET: &[u8] = b"0123456789abcdefghijklmnopqrstuvwxyzABCDEFGHIJKLMNOPQRSTUVWXYZ";
 
-/// Minimum length, in bytes, of a third-party bearer token. No OpenStack Keystone token is shorter.
+/// Minimum length, in bytes, of a bearer token that Anneal did not issue. The value is the length
+/// of the shortest OpenStack Keystone token.
 const MIN_KEYSTONE_TOKEN_BYTES: usize = 32;
 
 /// The error returned for a malformed token.

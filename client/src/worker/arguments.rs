@@ -51,7 +51,7 @@ enum SchemaProbe<'a> {
     /// Records the struct's field names.
     FieldNames(&'a RefCell<Type>),
     /// Pretends that the input is a struct with exactly these fields. Each entry holds a field's
-    /// name and the probe that acts as the field's value.
+    /// name and the deserializer to use for that field.
     Fields(&'a [(&'a str, SchemaProbe<'a>)]),
     /// Records which kind of value, such as a string or a map, a field's `Deserialize`
     /// implementation requests.
@@ -98,8 +98,8 @@ impl<'de> IntoDeserializer<'de, ProbeStop> for SchemaProbe<'_> {
 impl SchemaProbe<'_> {
     /// Called when a `Deserialize` implementation asks for a value of type `kind`.
     ///
-    /// A `Placeholder` probe answers with the dummy `value`. Any other probe notes `kind` if
-    /// relevant, and then stops deserialization with `ProbeStop::Done`.
+    /// `Placeholder` returns the dummy `value`. Every other variant stops deserialization with
+    /// `ProbeStop::Done`, after `Kind` and `FieldNames` have recorded the requested type.
     fn record_or_supply<T>(
         self,
         kind: Kind,
@@ -108,9 +108,8 @@ impl SchemaProbe<'_> {
         match self {
             Self::Placeholder => return value(),
             Self::Kind(recorded) => recorded.set(kind),
-            // The probe expected a struct, but the step's `Arguments` type is not a struct and so
-            // has no field names. If the type is a map or accepts any value, allow properties of
-            // any name.
+            // The step's `Arguments` type is not a struct, so no field names can be collected. If
+            // the type is a map or accepts any value, allow properties of any name.
             Self::FieldNames(schema) => {
                 schema.borrow_mut().any_property = matches!(kind, Kind::Any | Kind::Map);
             }

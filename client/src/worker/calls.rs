@@ -190,9 +190,9 @@ impl CallExecutor {
 
     /// Handles the cluster's request to read an object's current state.
     ///
-    /// The cluster also sends this request when the result of an earlier call was lost. If this
-    /// worker ran that call, `previous` holds the call. Unless the call failed, its cached result
-    /// is returned instead of reading the object.
+    /// The cluster also reads an object when the result of an operation was lost. If this worker
+    /// ran that operation, `previous` holds the cached result. A successful result is returned
+    /// without reading the object.
     async fn read(
         self: Arc<Self>,
         call: proto::Call,
@@ -200,8 +200,7 @@ impl CallExecutor {
         previous: Option<CachedCall>,
     ) -> Answer {
         if let Some(previous) = previous {
-            // The cluster is asking because the result of an earlier call was lost. This worker ran
-            // that call and cached the result. Return that result, unless the call failed.
+            // The cluster never received this result. Resend the result unless the call failed.
             let result = previous.wait().await;
             if !matches!(result, Answer::Failure(_)) {
                 return result;

@@ -1,11 +1,11 @@
 //! Replaces openraft's dependency `base2histogram` with histograms that discard their samples.
 //!
-//! openraft creates histograms even if its `runtime-stats` feature is disabled, as in Anneal, so
-//! that no caller can read them. The first histogram of the published crate builds lookup tables
-//! for every supported precision, which occupy 28 MiB until the process exits.
+//! Anneal disables openraft's `runtime-stats` feature. openraft still creates histograms, although
+//! no caller can read them. The real `base2histogram` then builds lookup tables for every supported
+//! precision, which occupy 28 MiB until the process exits.
 //!
-//! This crate has only the items that openraft needs to compile. Remove the crate when upgrading
-//! to openraft 0.10.2, which keeps no histograms without the feature.
+//! This crate has only the items that openraft needs to compile. Remove the crate when upgrading to
+//! openraft 0.10.2, which keeps no histograms without the feature.
 
 use std::{fmt, marker::PhantomData};
 

@@ -50,8 +50,9 @@ pub struct SavedLogin {
     pub tokens: Tokens,
 }
 
-/// A directory of logins that concurrent processes can share. An endpoint belongs to at most one
-/// login. Methods fail with [`Error::Setup`] if the directory cannot be written.
+/// Stores OIDC logins in a directory that concurrent processes can share. At most one login is
+/// stored per cluster endpoint. Methods fail with [`Error::Setup`] if the directory cannot be
+/// written.
 #[derive(Clone, Debug)]
 pub struct LoginCache {
     directory: PathBuf,

@@ -104,8 +104,8 @@ mod tests {
 
     use super::*;
 
-    /// A test vector: a public key, and empty tokens signed with the matching private key. The
-    /// tokens were generated with the npm package `jose`.
+    /// A test vector: a public key, and JWTs without claims that were signed with the matching
+    /// private key. The JWTs were generated with the npm package `jose`.
     #[derive(serde::Deserialize)]
     struct Sample {
         key: Jwk,

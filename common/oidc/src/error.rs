@@ -1,6 +1,6 @@
 //! The errors of this crate. Messages never contain a token.
 
-/// Maximum length of a value from a token or a provider in a message, in characters.
+/// Maximum number of characters that an error message quotes from a token or a provider response.
 const MAX_QUOTED_CHARACTERS: usize = 200;
 
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]

@@ -72,8 +72,7 @@ pub(crate) struct KeySet {
 #[derive(Default)]
 struct State {
     keys: Option<Arc<KeySet>>,
-    /// When the last completed attempt to download the signing keys began. Failed attempts count
-    /// too.
+    /// Start time of the most recent key download that has finished, successfully or not.
     attempted_at: Option<Instant>,
     error: Option<Error>,
 }

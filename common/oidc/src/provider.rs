@@ -16,8 +16,8 @@ use crate::{
 
 /// Total timeout for an HTTP request to the identity provider.
 ///
-/// Shorter than the timeout of a web UI call, because such a call may first have to renew its token
-/// at the provider.
+/// A web UI call may have to renew its token at the provider first. This timeout must therefore fit
+/// within the timeout of that call.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(8);
 /// Maximum size of a response, in bytes. Key sets with certificate chains reach tens of kilobytes.
 const MAX_RESPONSE_BYTES: usize = 1024 * 1024;

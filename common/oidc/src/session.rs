@@ -13,8 +13,8 @@ use crate::{error::Error, login::LoginClient, token::Tokens};
 /// Delay before retrying a token renewal that failed because the identity provider was unavailable.
 const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
-/// The OIDC tokens of a signed-in web UI user. `id_token` renews the tokens when they approach
-/// expiry.
+/// The OIDC tokens of a signed-in web UI user. Calling `Session::id_token` renews the tokens if
+/// they are about to expire.
 pub struct Session {
     client: LoginClient,
     tokens: watch::Sender<Tokens>,

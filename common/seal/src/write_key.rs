@@ -13,8 +13,8 @@ use crate::{
 const SALT_BYTES: usize = 16;
 const TAG_BYTES: usize = 16;
 
-/// An encryption key to hand to another process, so that the process can encrypt its own output.
-/// The key is derived from the current data key, which the other process cannot recover from it.
+/// An encryption key that lets another process encrypt its own output. A `WriteKey` is derived from
+/// the current data key, but does not reveal the data key.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct WriteKey {
     data_key: u32,

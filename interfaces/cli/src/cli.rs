@@ -119,7 +119,7 @@ pub(crate) struct TlsArgs {
 pub(crate) enum OutputChoice {
     Table,
     Json,
-    // Only for the plan of a Terraform configuration.
+    // This format is valid only when planning a Terraform configuration.
     TerraformJson,
 }
 

@@ -37,9 +37,9 @@ const LOCAL_STATE_NOTICE: &str = "Using local state in ./.anneal. Drift is repai
 const SHARED_MEMBER_NOTICE: &str = "note: `anneal ui` is running in this directory, so the actions run in that process, with its \
  environment variables";
 
-/// Without configured endpoints, the CLI tries a member at `DEFAULT_ENDPOINT`. If no response
-/// arrives within this time, the CLI either gives up on that member or prints a notice and keeps
-/// waiting.
+/// Time to wait for a member at `DEFAULT_ENDPOINT` when no endpoints are configured. A check for a
+/// running member gives up after this time. A command that needs the member prints a notice and
+/// keeps waiting.
 const DEFAULT_MEMBER_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Default interval between progress lines. CI systems may kill a job that prints no output for too
@@ -368,8 +368,8 @@ impl Session {
         self.embedded.as_ref().is_some_and(Embedded::is_owned)
     }
 
-    /// If this process runs a member for the local state, allows other `anneal` commands to connect
-    /// and have that member execute their changes.
+    /// Lets other `anneal` commands connect to the cluster member embedded in this process and run
+    /// their changes on that member. Has no effect on a remote cluster.
     pub(crate) fn share_member(&self) {
         if let Some(embedded) = &self.embedded {
             embedded.share();
@@ -386,8 +386,8 @@ impl Session {
 
     /// Awaits `response`. With local state, returns an error if the user presses Ctrl-C.
     ///
-    /// Resource actions then run in this process. Catching the signal keeps the process alive, so
-    /// that those actions can finish.
+    /// With local state, resource actions run in this process, and an unhandled Ctrl-C would kill
+    /// them. Returning an error lets the actions finish before the process exits.
     pub(crate) async fn unless_interrupted<T>(
         &self,
         response: impl Future<Output = T>,

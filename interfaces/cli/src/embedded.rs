@@ -43,8 +43,8 @@ const ELECTION: (Duration, Duration) = (Duration::from_millis(100), Duration::fr
 /// feature level). This step is needed if an older release created the local state.
 const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A command's requirements for the member that the CLI runs in its own process for local state.
-/// Determines whether, and when, that member may read and change real objects.
+/// Controls whether, and when, the embedded member may read and change real objects. The embedded
+/// member is the cluster member that runs inside the CLI process to serve local state.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// The embedded member serves reads and commits changes to its log, but creates, updates and
@@ -60,7 +60,8 @@ pub(crate) enum Purpose {
     /// [`Embedded::start_executing`] is called.
     ///
     /// This lets a command commit its change before unfinished work from an earlier command
-    /// resumes. That work might otherwise delete the stack, or resources that the new change keeps.
+    /// resumes. For example, an interrupted deletion might otherwise remove a stack or resource
+    /// that the new change still needs.
     ChangeThenExecute,
 }
 
@@ -115,9 +116,10 @@ impl Embedded {
 
     /// Opens the embedded cluster, creating the state directory if necessary.
     ///
-    /// If another command is already running the member, connects to that member. The other command
-    /// may exit at any moment and stop the member. A `purpose` that executes actions therefore
-    /// requires a long-running member that has been [shared](Self::share).
+    /// If another command is already running the member, connects to that member. Most commands may
+    /// exit at any moment, which would interrupt running actions. If `purpose` involves running
+    /// actions, this function therefore fails unless the other command is long-running and has
+    /// [shared](Self::share) its member.
     pub(crate) async fn open_or_create(
         purpose: Purpose,
         templates: TemplateLimits,
@@ -156,8 +158,9 @@ impl Embedded {
         self.member.is_some()
     }
 
-    /// Returns `true` if this command uses a member that runs in another process, and may have that
-    /// member execute its changes. Only long-running commands such as `anneal ui` allow this.
+    /// Returns `true` if this command is connected to a member that another process has shared. A
+    /// shared member executes changes for other commands. Only long-running commands such as
+    /// `anneal ui` share their member.
     pub(crate) fn is_shared(&self) -> bool {
         self.is_shared
     }
@@ -243,9 +246,9 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
     // killed process may have left the file behind, so remove it.
     let _ = std::fs::remove_file(shared_file());
     if purpose != Purpose::RequestOnly {
-        // Shortly after startup, the member enables the newest features by raising the cluster's
-        // feature level. Wait for that step, because the next request may need those features. The
-        // member skips the step if the cluster has other members.
+        // Shortly after startup, a single-member cluster upgrades itself to the newest feature
+        // level. Wait for the upgrade, because the next request may need the new features. A
+        // cluster with several members skips this upgrade.
         member
             .replica()
             .wait_for_newest_level(LEVEL_UPGRADE_TIMEOUT)
@@ -284,8 +287,8 @@ fn is_busy(member: &Member) -> bool {
     let replica = member.replica();
     let has_running_actions =
         replica.read(|machine| machine.stacks().any(|stack| stack.running > 0));
-    // The stored state may still list running actions from an earlier process. A member with zero
-    // capacity executes no actions, so such actions cannot be its own.
+    // A member with zero capacity executes no actions. Any actions that are recorded as running are
+    // then left over from an earlier process.
     has_running_actions && member.context().config.capacity > 0
 }
 

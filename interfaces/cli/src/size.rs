@@ -27,8 +27,8 @@ fn parse_bytes(text: &str) -> Option<usize> {
         return usize::try_from(whole.checked_mul(unit)?).ok();
     }
     let bytes = number.parse::<f64>().ok()? * unit as f64;
-    // The number has a decimal point. Without a larger unit, as in `1.5` bytes, that is probably a
-    // typo. Also reject results of 2^53 or more, where `f64` is no longer exact.
+    // The number is fractional. Accept `1.5GiB`, but reject `1.5` bytes as a likely typo. Also
+    // reject results of 2^53 or more, where `f64` is no longer exact.
     (unit > 1 && bytes < (1_u64 << 53) as f64).then_some(bytes as usize)
 }
 

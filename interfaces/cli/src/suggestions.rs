@@ -1,5 +1,5 @@
-//! Handles commands that users know from other tools: supports `help`, and suggests Anneal's
-//! equivalent for the rest.
+//! Handles commands that users know from other tools. `help` works as usual. Other such commands
+//! fail with a tip that names Anneal's equivalent.
 //!
 //! This module depends only on the command tree, not on the commands' implementations.
 
@@ -152,8 +152,9 @@ pub(crate) fn with_tip(mut error: Error) -> Error {
             error.remove(ContextKind::SuggestedSubcommand);
             subcommand_tip(&Cli::command(), &command_path(&error), &word)
         }
-        // Clap reports unknown flags and extra positional arguments in the same way. Give a tip
-        // only for flags: a positional `diff` may be an ordinary name, not another tool's command.
+        // Clap uses `InvalidArg` for both unknown flags and extra positional arguments. Look up a
+        // tip only for flags. Otherwise, a stack named `diff` would get the tip that is meant for
+        // users who type `anneal diff`.
         None => unknown(ContextKind::InvalidArg)
             .filter(|word| word.starts_with('-'))
             .and_then(|word| tip(&word).map(String::from)),

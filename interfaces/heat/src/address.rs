@@ -61,7 +61,8 @@ async fn serve_in_project(heat: &ApiState, request: Request, next: Next) -> Resp
     (StatusCode::FOUND, headers).into_response()
 }
 
-/// A request path that identifies a stack without giving both its name and id.
+/// A request path that uses a single identifier for a stack, instead of the canonical form
+/// `stacks/NAME/ID`.
 #[derive(Debug, PartialEq, Eq)]
 struct PartialStackPath {
     project: String,

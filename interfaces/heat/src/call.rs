@@ -253,7 +253,8 @@ impl Call {
         }
     }
 
-    /// Authenticates the caller explicitly, for handlers that call no other service.
+    /// Authenticates the caller. Every gRPC call to the member does so implicitly, so this method
+    /// is for handlers that make no such call.
     ///
     /// # Errors
     ///

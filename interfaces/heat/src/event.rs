@@ -114,8 +114,8 @@ pub(crate) async fn list(call: Call) -> ApiResult {
     wrapped_response("events", rendered.collect::<Vec<Value>>())
 }
 
-/// Resolves a resource name to an event scope. Also returns the resource, unless it has been
-/// deleted.
+/// Determines which events to list for the resource `name`. Also returns the resource, unless it
+/// has been deleted.
 async fn resolve_scope(
     call: &Call,
     stack: &HeatStack,
@@ -140,8 +140,9 @@ async fn resolve_scope(
     }
 }
 
-/// Loads the events in `scope`, oldest first. Events older than `lookback` may be omitted, unless
-/// they are needed to translate newer events.
+/// Loads the events in `scope`, oldest first. `lookback` specifies how much history the caller
+/// needs. More history may be loaded, because converting an event to Heat's format can depend on
+/// earlier events.
 async fn load_events(
     call: &Call,
     stack: &HeatStack,

@@ -92,7 +92,8 @@ pub(crate) fn coded_stack_reason(state: &HeatState, code: &str, reason: &str) ->
     }
 }
 
-/// Returns the code of the last, most specific part of a reason, or the empty string.
+/// Returns the code of the last entry in `details`, which is the most specific entry. Returns an
+/// empty string if `details` is empty.
 pub(crate) fn last_code(details: &[v1::CodedMessage]) -> &str {
     details.last().map_or("", |detail| &detail.code)
 }

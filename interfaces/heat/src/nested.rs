@@ -115,7 +115,8 @@ impl HeatStack {
         }
     }
 
-    /// Returns the nested stack for the child resource `name`, without the resource's state.
+    /// Like `child`, but needs only the resource's name. The resource's other fields, such as its
+    /// status, get default values.
     pub(crate) fn child_named(&self, uids: UuidCodec, name: &str) -> Self {
         let resource = v1::Resource {
             name: format!("{}{name}", self.path),
@@ -179,16 +180,15 @@ impl NestedStackRef<'_> {
 }
 
 /// Builds a nested stack's name from its parent's name, its resource name and a suffix derived from
-/// `path`. As in Heat, an overlong name is shortened by cutting text after its first two
-/// characters.
+/// `path`. As in Heat, an overlong name is shortened to its first two characters, a dash, and as
+/// much of its end as fits.
 fn nested_stack_name(parent: &str, local_name: &str, path: &str) -> String {
     let name = format!("{parent}-{local_name}-{}", name_suffix(path));
     let Some(excess) = name.chars().count().checked_sub(MAX_NAME_LENGTH + 1) else {
         return name;
     };
     let begin: String = name.chars().take(2).collect();
-    // Start the tail at `excess + 4`: skip the 2 characters already in `begin`, the `excess + 1`
-    // characters by which the name is too long, and 1 more to make room for the dash.
+    // Keep the last `MAX_NAME_LENGTH - 3` characters, which leaves room for `begin` and the dash.
     let end: String = name.chars().skip(excess + 4).collect();
     format!("{begin}-{end}")
 }

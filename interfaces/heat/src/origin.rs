@@ -1,7 +1,7 @@
 //! Determines the URL at which the client reaches the API, for links and redirects.
 //!
-//! A reverse proxy reports the client's URL in forwarding headers. The headers need no trust,
-//! because they affect only the links in the response to the same request.
+//! A reverse proxy reports the client's URL in forwarding headers. These headers are not verified:
+//! a client that forges them changes only the links in its own response.
 
 use axum::http::{header, request::Parts, uri::Authority};
 

@@ -69,9 +69,9 @@ pub(crate) async fn signal(call: Call) -> ApiResult {
         _ => status.into(),
     })?;
     if hook.is_none() && is_suspended_policy(&call, &stack).await? {
-        // Like Heat, reject a signal to a scaling policy while the stack is suspended. Heat also
-        // records an event for the rejection. Sending the signal above, before this check, produces
-        // that event.
+        // Like Heat, return an error for a signal to a scaling policy in a suspended stack. Heat
+        // also records an event in this case. The signal is deliberately sent before this check, so
+        // that the cluster records such an event too.
         let text = "Signal resource during SUSPEND is not supported. Resume the stack first.";
         return Err(ApiError::new(StatusCode::BAD_REQUEST, "NotSupported", text));
     }
@@ -81,7 +81,8 @@ pub(crate) async fn signal(call: Call) -> ApiResult {
 /// Returns whether the signal that was just sent went to a scaling policy in a suspended stack.
 /// Such a signal is rejected.
 ///
-/// The stack must be suspended both before the signal, as seen in `stack`, and now.
+/// `stack` was read before the signal was sent. The stack is read again, and counts as suspended
+/// only if both reads agree.
 async fn is_suspended_policy(call: &Call, stack: &HeatStack) -> Result<bool, ApiError> {
     let is_suspended = |stack: &HeatStack| stack.state.action == "SUSPEND";
     Ok(is_suspended(stack)

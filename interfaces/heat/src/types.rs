@@ -79,7 +79,7 @@ async fn fetch_schema(call: &Call) -> Result<Value, ApiError> {
 }
 
 /// Returns the schema of the type `name` from `listing`. Returns Heat's `EntityNotFound` error if
-/// the listing lacks the type or itself failed with 404.
+/// the type is not listed, or if `listing` is a 404 error.
 fn find_schema(
     name: &str,
     listing: Result<Vec<v1::ProviderType>, ApiError>,

@@ -7,8 +7,9 @@ use uuid::Uuid;
 /// and the ids derived from them stay far below 2^48.
 const NUMBER_BYTES: usize = 6;
 
-/// An event position (log index, position within the entry) that sorts after every real event and
-/// still fits in a UUID.
+/// An event position (log index, position within the entry) that sorts after every real event.
+/// Positions are encoded in event UUIDs, so the index is the largest number that the encoding
+/// allows.
 pub(crate) const LAST_POSITION: (u64, u64) = ((1 << (8 * NUMBER_BYTES)) - 1, 0);
 
 /// Converts between numeric ids and UUIDs for one cluster.
@@ -66,7 +67,8 @@ pub fn stack_id_from_uuid(cluster_id: &str, text: &str) -> Option<u64> {
     (nested == 0).then_some(id)
 }
 
-/// Returns whether `text` is a UUID, regardless of the cluster that issued it.
+/// Returns whether `text` has the syntax of a UUID. Does not check that the UUID belongs to this
+/// cluster.
 pub(crate) fn is_uid(text: &str) -> bool {
     Uuid::parse_str(text).is_ok()
 }

@@ -1,8 +1,9 @@
-//! Backup files for a move between Heat and Anneal. A file holds the stack's export during the time
-//! when one system has abandoned the stack and the other has not yet adopted it.
+//! Backup files for migrating a stack between Heat and Anneal. Neither system has the stack after
+//! the source has abandoned it and before the destination has adopted it. The backup file preserves
+//! the stack during that gap.
 //!
-//! A file is an ordinary stack export with the additional field `anneal_move`, so `anneal stack
-//! adopt` accepts the file too.
+//! A backup file is an ordinary stack export with the additional field `anneal_move`, so `anneal
+//! stack adopt` accepts the file too.
 
 use std::fs::{self, DirBuilder, File, TryLockError};
 use std::io::{self, Write as _};

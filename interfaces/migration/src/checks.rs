@@ -15,7 +15,8 @@ const RECREATED: [&str; 2] = [
     "OS::Heat::UpdateWaitConditionHandle",
 ];
 
-/// Prefix of the files in which Anneal stores the template of a directly updated nested stack.
+/// When a client updates a nested stack directly instead of through its parent, Anneal stores the
+/// new template in a file with this name prefix.
 const OVERRIDE_FILE_PREFIX: &str = "nested-update.";
 
 /// Resource types that Heat cannot adopt. For some, Heat derives names from ids that change during

@@ -9,7 +9,7 @@ use serde_json::Value;
 use crate::error::Error;
 use crate::export::is_plain_name;
 
-/// First and longest interval between two reads of a stack's status.
+/// Initial interval for polling a stack's status. The interval grows up to `MAX_POLL_INTERVAL`.
 const FIRST_POLL_INTERVAL: Duration = Duration::from_millis(50);
 const MAX_POLL_INTERVAL: Duration = Duration::from_secs(2);
 /// Number of stacks per page of a listing.

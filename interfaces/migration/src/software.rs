@@ -54,9 +54,10 @@ async fn create_config(
     created_id(&heat.require("POST", CONFIGS, Some(&body)).await?["software_config"])
 }
 
-/// Registers a completed software deployment in Heat, unless Heat still has it, and returns its id.
-/// A new deployment gets an empty config, so that the agent on the server does not run the script
-/// again.
+/// Ensures that Heat has a record of a completed software deployment, and returns the record's id.
+///
+/// A missing record is created with an empty config, so that the agent on the server does not run
+/// the script again.
 async fn register_deployment(heat: &Heat<'_>, resource: &Value) -> Result<String, Error> {
     let server = &resource["resource_data"]["server"];
     let found = heat.object(DEPLOYMENTS, physical_id(resource)).await?;

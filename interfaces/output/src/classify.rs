@@ -55,7 +55,8 @@ pub fn cannot_be_deleted(resource: &v1::Resource) -> bool {
         || (resource.phase == "unwanted" && (details.is_empty() || is_resolvable(details)))
 }
 
-/// Returns a stack's reason without the parts that list failed or held resources.
+/// Returns the text that explains a stack's status. Omits the lists of resources that have failed
+/// or are waiting for an operator.
 pub fn reason_without_resources(stack: &v1::Stack) -> String {
     let parts: Vec<&str> = if stack.reason_details.is_empty() {
         let is_list = |part: &&str| part.starts_with("failed: ") || part.starts_with("on hold, ");

@@ -49,7 +49,7 @@ pub fn paragraph(text: &str, margin: usize) -> String {
 }
 
 /// Sanitizes `text` and wraps its lines to the terminal width. Lines after the first are indented
-/// by `margin` spaces, and the caller indents the first line by at most as much.
+/// by `margin` spaces. The first line leaves room for a prefix of up to `margin` characters.
 pub fn fit_to_terminal(text: &str, margin: usize) -> String {
     fit_to_width(text, margin, terminal_columns())
 }

@@ -116,7 +116,7 @@ impl fmt::Display for Failure {
     }
 }
 
-/// Returns the failure for `-o terraform-json` where that format does not exist.
+/// Returns the usage error for a command that does not support `-o terraform-json`.
 pub fn unsupported_terraform_json() -> Failure {
     Failure::Usage(
         "-o terraform-json applies only to `anneal plan` on a directory of .tf files; use -o json"

@@ -8,7 +8,7 @@ use super::{JsonArray, Out, columns};
 use crate::OutputFormat;
 use crate::exit::Outcome;
 
-/// A listing that is being written.
+/// Writes the rows of a list command incrementally, as a table or a JSON array.
 pub struct Listing {
     out: Out,
     kind: ListingState,

@@ -13,8 +13,8 @@ const DETAIL_MARGIN: usize = 6;
 /// Maximum number of names in a warning or note. The plan itself lists every resource.
 const MAX_LISTED_NAMES: usize = 20;
 
-/// The effect of a plan on a resource. Distinguishes certain actions, such as `Replace`, from
-/// possible actions, such as `MayReplace`.
+/// The effect of a plan on a resource. An effect is either definite, such as `Replace`, or only
+/// possible, such as `MayReplace`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Effect {
     Import,
@@ -248,7 +248,8 @@ fn conclusion(summary: &v1::PreviewSummary, resources: &[v1::PreviewResource]) -
     }
 }
 
-/// Formats the number of resources with each effect. Rare effects appear only if they occur.
+/// Formats a plan's totals, such as `2 to create`. Uncommon categories, such as imports, are
+/// omitted if their count is zero.
 pub fn summary_line(resources: &[v1::PreviewResource]) -> String {
     let count = |effect| {
         resources

@@ -29,7 +29,8 @@ pub struct Plan {
     drifted: u64,
     unknown_groups: Vec<String>,
     refreshed: bool,
-    /// Time at which the unchanged objects were last read. Null if unknown, or if `refreshed`.
+    /// Time at which Anneal last read the objects that this plan does not change. Null if the time
+    /// is unknown, or if the plan itself read every object (`refreshed`).
     observed_at: Option<String>,
 }
 

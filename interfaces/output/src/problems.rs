@@ -61,8 +61,8 @@ pub fn summarize_with_source(problems: &[v1::Problem], unlisted: usize) -> Strin
     }
 }
 
-/// Builds a last entry for the JSON problem list, such as "3 more errors not listed". Returns
-/// `None` if `more` is 0.
+/// Builds the entry that ends a truncated JSON problem list, such as "3 more errors not listed".
+/// Returns `None` if `more` is 0.
 pub fn unlisted(more: usize) -> Option<v1::Problem> {
     (more > 0).then(|| v1::Problem {
         severity: "error".into(),

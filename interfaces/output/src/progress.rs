@@ -121,8 +121,8 @@ impl Progress {
         total <= MAX_RESOURCES_FOR_POLLING
     }
 
-    /// Updates the running and retrying resources. `None` means that the current list is
-    /// unavailable.
+    /// Updates the displayed list of running and retrying resources. `None` means that the current
+    /// list is unavailable.
     pub fn running(&mut self, resources: Option<Vec<v1::Resource>>) -> Outcome {
         match self {
             Self::Bar(bar) => {

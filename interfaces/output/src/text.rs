@@ -100,7 +100,8 @@ pub fn is_unsafe_char(c: char) -> bool {
 }
 
 /// Returns `true` for the zero-width joiner and non-joiner. Some writing systems and emoji need
-/// these characters, but after an ASCII character they are merely invisible.
+/// these characters, so `printable` replaces them only after ASCII characters, where they serve no
+/// purpose.
 fn is_joiner(c: char) -> bool {
     matches!(c, '\u{200c}' | '\u{200d}')
 }

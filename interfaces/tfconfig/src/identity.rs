@@ -25,7 +25,8 @@ pub struct Identity {
 }
 
 impl Identity {
-    /// Reads the workspace from `TF_WORKSPACE`, or else from `terraform workspace select`.
+    /// Identifies the root module in `directory`. The workspace comes from `TF_WORKSPACE`, or else
+    /// from the file that `terraform workspace select` writes.
     pub fn of(directory: &Path) -> io::Result<Self> {
         let directory = directory.canonicalize()?;
         let selection = directory.join(data_dir()).join("environment");
@@ -41,7 +42,9 @@ impl Identity {
         })
     }
 
-    /// Returns `DIRECTORY` or `DIRECTORY-WORKSPACE`, adapted to the rules for stack names.
+    /// Derives a valid stack name from the directory's name and the workspace. For example, the
+    /// directory `web` gives `web` in the default workspace, and `web-prod` in the workspace
+    /// `prod`.
     pub fn stack_name(&self) -> String {
         let directory = self.directory.file_name().unwrap_or("root".as_ref());
         let name = self.with_workspace(&directory.to_string_lossy(), '-');
@@ -55,9 +58,9 @@ impl Identity {
         }
     }
 
-    /// Returns the `tf-source=` tag that links a stack in local state to this root module. The tag
-    /// has `.` in place of the directory's path, because local state moves along with the
-    /// directory.
+    /// Returns the `tf-source=` tag that links a stack to this root module when using local state.
+    /// The state is stored inside the module's directory, so the tag uses the path `.` and stays
+    /// valid if the directory is moved.
     pub fn local_tag(&self) -> String {
         self.tag(".")
     }

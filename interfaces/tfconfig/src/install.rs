@@ -66,8 +66,8 @@ impl fmt::Display for InstalledModule {
 
 /// Finds or installs the modules of a root module.
 ///
-/// A module is identified by its key: the names of the calls from the root, joined by dots. The
-/// methods block, so they must not be called from an async task.
+/// A module is identified by a key, such as `app.db` for `module.app.module.db`. The methods block,
+/// so they must not be called from an async task.
 pub struct Installer {
     root: PathBuf,
     /// The directory of installed modules, relative to `root`.

@@ -21,7 +21,7 @@ use crate::identity::repository_root;
 pub(crate) struct Layout<'a> {
     /// The canonical path of the root module.
     root: &'a Path,
-    /// The root module, the local modules outside of it, and the installed packages.
+    /// The directories that contain the root module, other local modules, and installed packages.
     directories: BTreeSet<PathBuf>,
     /// Files that must be uploaded even if an ignore rule, such as in `.terraformignore`, matches
     /// them.
@@ -65,9 +65,9 @@ impl<'a> Layout<'a> {
         let contains_all = |top: &&Path| {
             let paths = self.directories.iter().chain(&self.required);
             let mut relative = paths.filter(|path| path.is_relative());
-            // `top` must be at least as many levels above the root module as any path has leading
-            // `..` components. Checking only where a path ends is not enough: `../../envs/shared`
-            // may leave `top` and then re-enter it.
+            // No path may step outside `top`, even temporarily. For example, `../../envs/shared`
+            // needs `top` to be two levels above the root module, wherever the path ends. Therefore
+            // count each path's leading `..` components.
             let depth = self.root.components().count() - top.components().count();
             let is_parent = |it: &Component<'_>| *it == Component::ParentDir;
             relative

@@ -6,8 +6,9 @@ use anneal_hcl_plan::{Action, DeposedObject, Plan};
 /// Decides what happens to a deposed object, which is an old object that was replaced but not yet
 /// deleted.
 ///
-/// Normally returns [`Action::Delete`]. Returns [`Action::Forget`] if the plan forgets the object's
-/// successor, or moves the successor to another resource type.
+/// Normally returns [`Action::Delete`]. Returns [`Action::Forget`] (remove from the state without
+/// deleting) if the resource at the same address is being forgotten or moved to another resource
+/// type.
 pub(crate) fn action(plan: &Plan, object: &DeposedObject) -> Action {
     let is_forgotten = plan.resources.iter().any(|change| {
         let previous = change.previous_address.as_ref().unwrap_or(&change.address);

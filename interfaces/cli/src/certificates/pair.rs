@@ -33,7 +33,8 @@ impl CertificateFiles {
         }
     }
 
-    /// Returns whichever of the two paths already exist, regardless of file type.
+    /// Returns the certificate path and the key path, omitting any path that does not exist. A
+    /// directory or symlink counts as existing.
     pub(crate) fn existing(&self) -> Vec<&Path> {
         let paths = [self.certificate.as_path(), self.key.as_path()];
         let exists = |path: &&Path| path.symlink_metadata().is_ok();

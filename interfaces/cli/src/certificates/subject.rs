@@ -29,7 +29,8 @@ pub(crate) struct CertificateSubject {
 }
 
 impl CertificateSubject {
-    /// Creates a member subject with the given hosts, followed by the loopback name and addresses.
+    /// Creates the subject of a cluster member's certificate. The subject lists the given hosts,
+    /// followed by the loopback name and addresses.
     pub(crate) fn member(given: Vec<Host>) -> Outcome<Self> {
         let mut hosts: Vec<Host> = Vec::new();
         for host in given.into_iter().chain(Host::loopback()) {

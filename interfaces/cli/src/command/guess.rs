@@ -168,8 +168,8 @@ async fn find_mismatch(
     let kept = existing.iter().filter(|name| declared.contains_key(**name));
     let kept = kept.count();
     let is_unrelated = kept * 2 < existing.len() && kept * 2 < declared.len();
-    // Most names differ if `is_unrelated` is set, so the template may be meant for another stack.
-    // Trust a stack name that the user typed. Warn only if the name was derived from the template's
-    // path.
+    // If the template and the stack share few resource names, the template may be meant for another
+    // stack. Warn only if the stack name was derived from the template's path. An explicit stack
+    // name is trusted.
     (is_unrelated && request.named_after.is_some()).then_some(Mismatch::Unrelated)
 }

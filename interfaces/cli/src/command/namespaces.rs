@@ -6,8 +6,8 @@
 use clap::parser::ValueSource;
 use clap::{Arg, ArgAction, ArgMatches, Args, Command, Error, FromArgMatches};
 
-/// The clap ID of `--namespace`. The global flag takes a single value, but `Namespaces` needs
-/// several. Defining a flag with the same ID overrides the global flag.
+/// The clap ID of the global `--namespace` flag, which takes a single value. `Namespaces` reuses
+/// this ID to override the global flag with a repeatable version.
 const NAME: &str = "namespace";
 
 /// The namespaces given on the command line, not yet validated.

@@ -16,8 +16,9 @@ use crate::exit::{Failure, Outcome};
 use crate::output::listing::Listing;
 use crate::output::{self, Out, text};
 
-/// Maximum number of bytes to read from standard input, which may be endless. A truncated secret is
-/// never stored: the server has a much lower size limit, and rejects the value.
+/// Maximum number of bytes to read from standard input, which may be endless. Longer input is
+/// truncated. The result is still far above the server's size limit, so the server rejects a
+/// truncated secret instead of storing it.
 const MAX_INPUT_BYTES: u64 = 1 << 20;
 
 /// Subcommands of `anneal secret`.

@@ -79,8 +79,9 @@ pub(crate) fn is_template(name: &str) -> bool {
     has_template_extension(name) && Path::new(name).is_file()
 }
 
-/// Returns `true` if the command names a stack but has no template to submit: `argument` is not a
-/// file or a template name, and `anneal.yaml` does not exist.
+/// Returns `true` if the command names a stack but has no template to submit. This is the case if
+/// `argument` has no template extension, and neither `argument` nor `anneal.yaml` is an existing
+/// file.
 pub(super) fn is_stack_without_template(argument: &str) -> bool {
     !has_template_extension(argument)
         && !Path::new(argument).is_file()
@@ -92,7 +93,7 @@ fn has_template_extension(name: &str) -> bool {
     matches!(extension, Some("yaml" | "yml" | "json"))
 }
 
-/// Returns the failure for a template path that does not exist, with the closest existing name.
+/// Builds the error for a missing template file. Suggests a similarly named template if possible.
 fn missing_template(path: &str) -> Failure {
     let hint = did_you_mean(path, |it| it.to_str().is_some_and(is_template));
     let other = "if you meant the argument as a stack name, also pass the template with -f FILE";

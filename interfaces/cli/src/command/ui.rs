@@ -19,8 +19,8 @@ use crate::output::{self, Out};
 
 /// Program that opens a file or URL in the user's default browser.
 pub(super) const OPENER: &str = "xdg-open";
-/// The browser is opened on a temporary file that redirects to the web UI. This is how long the
-/// browser gets to start and read that file before the file is deleted.
+/// Time that the browser gets to start and load the temporary file that redirects to the web UI.
+/// The file is deleted afterwards.
 const BROWSER_STARTUP_TIME: Duration = Duration::from_secs(5);
 
 /// Arguments of `anneal ui`.

@@ -155,8 +155,7 @@ fn check(
     let mut compiler = Compiler::new(Arc::new(Hot), Arc::new(providers::registry()));
     compiler.limits = Arc::new(limits.clone());
     let received = received(bundle, stack, namespace);
-    // The providers' validation code blocks the thread, so use `block_in_place`. Members also run
-    // this code outside the async executor.
+    // The providers' validation code blocks the thread, so use `block_in_place`.
     let validated = tokio::task::block_in_place(|| {
         let mut validated = compiler.validate(&received)?;
         let provider_checks = std::mem::take(&mut validated.constraint_checks);

@@ -58,7 +58,8 @@ impl FailureReport {
         failures
     }
 
-    /// Builds the list from the resource names and provider messages of failure events.
+    /// Collects the failures that stack events reported. Each pair holds a resource name and the
+    /// provider's message.
     pub(super) fn of_events(failures: &[(String, String)]) -> Self {
         let mut all = Self::default();
         for (resource, message) in failures {

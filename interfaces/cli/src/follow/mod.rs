@@ -57,13 +57,14 @@ pub(crate) struct CommittedChange<'a> {
     pub(crate) index: u64,
     /// `false` if the request was a no-op.
     pub(crate) changed: bool,
-    /// Describes the change in the output, such as `created` or `paused`.
+    /// The word that the CLI prints for this change, such as `created` or `paused`.
     pub(crate) verb: &'static str,
-    /// Whether to run a final drift check before reporting success. The check runs only if the
-    /// change read external objects, which the stack uses but does not manage.
+    /// Whether to run a final drift check before reporting success. The check is skipped unless an
+    /// external object was read during the change. An external object is used by the stack, but not
+    /// managed by it.
     pub(crate) refresh_external: bool,
-    /// When deleting a stack, an event stream that was opened before the request was sent. A stream
-    /// opened later could miss the events, which are deleted with the stack.
+    /// The stack's event stream, if the change is a deletion. Events are deleted with the stack, so
+    /// the stream must be opened before the delete request is sent.
     pub(crate) deletion_watch: Option<Watch>,
 }
 
@@ -110,9 +111,8 @@ impl<'a> CommittedChange<'a> {
         }
     }
 
-    /// Returns `true` if `id` is not the id of the stack that was changed. This happens if the
-    /// stack was deleted and recreated under the same name. An unknown id (0) never counts as
-    /// different.
+    /// Returns `true` if `id` differs from `self.id`, which means that the stack was deleted and
+    /// recreated under the same name. Returns `false` if either id is unknown (0).
     fn is_other_stack(&self, id: u64) -> bool {
         self.id > 0 && id > 0 && id != self.id
     }
@@ -176,15 +176,14 @@ pub(crate) async fn finish_change(
     finish_with_goal(ctx, session, change, goal, wait_mode).await
 }
 
-/// Tells a command such as `anneal resource retry` whether to wait for the stack's deletion instead
-/// of its convergence.
+/// Whether a stack is being deleted and, if so, the event stream of the deletion.
 ///
-/// The flag is `true` if the stack was already being deleted before the command's request. The
-/// `Watch` then streams the events of that deletion.
+/// A command such as `anneal resource retry` reads this state before sending its request. If the
+/// stack is being deleted, the command waits for the deletion instead of convergence.
 pub(crate) struct DeletionState(bool, Option<Watch>);
 
-/// Checks whether the stack is being deleted. If so, and the command will wait, subscribes to the
-/// stack's events before they are deleted too.
+/// Checks whether the stack is being deleted. For a command that will wait for the deletion, also
+/// subscribes to the stack's events, which disappear with the stack.
 pub(crate) async fn deletion_state(
     client: &Client,
     stack: &StackName,
@@ -439,7 +438,8 @@ async fn wait_for_goal(
 /// The stack's final state can arrive before its events. Only the events show whether the change
 /// succeeded, was rolled back or was overtaken by another change.
 ///
-/// Stops at the first revision after `newest`, or if the events are no longer available.
+/// Stops early if an event starts a revision greater than `newest`, or if the events are no longer
+/// available.
 async fn catch_up(
     mut missed: Watch,
     newest: u64,
@@ -462,9 +462,9 @@ async fn catch_up(
 /// Returns `true` if the events after the log entry `index` show that no resource was created,
 /// updated or deleted. Returns `false` if the events are unavailable.
 pub(crate) async fn is_untouched_since(client: &Client, stack: &StackName, index: u64) -> bool {
-    // The loop below ends on a `Progress` item, which the watch yields only after moving forward.
-    // Start one entry early, so that the watch moves forward even if `index` is the last entry in
-    // the log.
+    // The loop below waits for a `Progress` item, which the watch sends only after its cursor
+    // advances. A watch that starts at the end of the log cannot advance, so start one entry before
+    // `index`.
     let start = Cursor::through(index.saturating_sub(1));
     let mut watch = client.watch(stack, From::After(start), false);
     let replay = async {

@@ -236,8 +236,8 @@ pub(crate) async fn report_reached(
                     false => outputs::listing(&stack.outputs),
                 })?;
             }
-            // `reason` is normally empty for a converged stack. Otherwise, the stack has drift that
-            // was not repaired, or a repair that awaits approval. Tell the user.
+            // A converged stack has a `reason` only if drift was left unrepaired or a repair awaits
+            // approval.
             if stack.status == "converged" && !stack.reason.is_empty() {
                 out.flush()?;
                 output::note(&format!(

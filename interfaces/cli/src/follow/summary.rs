@@ -55,9 +55,9 @@ impl ResourceEffect {
             // The cluster emits an update event after every import, even if the object did not
             // change. Report the pair as an import.
             (Self::Imported, Self::Updated) => Self::Imported,
-            // `Reused` means that the resource switched back to its previous object, which still
-            // existed. The delete that follows removes the newer object, not the resource, so keep
-            // `Reused`.
+            // The resource switched back from a newer object to its previous object (`Reused`), and
+            // the newer object was then deleted. The resource still exists, so do not report a
+            // deletion.
             (Self::Reused, Self::Deleted) => Self::Reused,
             (_, next) => next,
         }

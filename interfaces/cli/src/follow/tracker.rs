@@ -15,11 +15,11 @@ const MAX_RECORDED_FAILURES: usize = 20;
 #[derive(Debug, Default)]
 pub(super) struct ChangeTracker {
     cursor: Cursor,
-    /// Index of the Raft log entry that committed the change. A change can complete within that
-    /// entry, so events at this index count too.
+    /// Index of the Raft log entry that committed the change. Events are tracked from this index
+    /// inclusive, because a change can complete within that same entry.
     change_index: u64,
     /// Whether any revision of the stack may satisfy the wait. If `false`, the command waits for a
-    /// specific revision, and a newer revision supersedes that change.
+    /// specific revision, which a newer revision can supersede.
     accepts_any_revision: bool,
     /// Whether the goal is convergence, as opposed to a pause or deletion.
     for_convergence: bool,
@@ -36,8 +36,8 @@ pub(super) struct ChangeTracker {
     pub(super) summary: ChangeSummary,
 }
 
-/// Explains why a stack got a newer revision while the command was waiting, and so what became of
-/// the command's own revision.
+/// The outcome of the command's revision, if the stack moved to a newer revision while the command
+/// was waiting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum RevisionEffect {
     /// The awaited revision failed and the stack rolled back automatically.
@@ -113,8 +113,8 @@ impl ChangeTracker {
         }
     }
 
-    /// Returns what became of the tracked change if the stack has since received a newer revision.
-    /// Only the first newer revision counts.
+    /// Returns how the stack's next revision affected the tracked change, or `None` if the stack
+    /// has no newer revision.
     pub(super) fn newer_revision(&self) -> Option<&RevisionEffect> {
         self.newer_revision.as_ref()
     }
@@ -136,8 +136,8 @@ impl ChangeTracker {
 /// text.
 fn is_rollback(event: &v1::Event) -> bool {
     match event.revision {
-        // FROZEN: events from release `ece02ab` have no revision number, so match the exact text
-        // that the release sends for a rollback.
+        // FROZEN: do not change this string. The first release (commit `ece02ab`) sends no revision
+        // number, so its rollback events can be recognized only by their text.
         0 => event.text.contains("back to revision"),
         _ => event.back_to > 0,
     }

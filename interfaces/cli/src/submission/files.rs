@@ -1,8 +1,8 @@
 //! Reads the files that a template includes, directly or through other templates.
 //!
-//! Each name is read only once, so an ordinary include cycle cannot cause an endless loop. The
-//! compiler decides whether such a cycle is an error. Symbolic links can give one file any number
-//! of names, so a cycle through links is stopped only by the limits in this module.
+//! Each name is read only once, so reading terminates even if two templates include each other. The
+//! compiler decides whether such a cycle is an error. A symlink loop, however, yields a new name on
+//! every pass, and is stopped only by the limits in this module.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fs::File;
@@ -27,7 +27,8 @@ const MAX_DEPTH: usize = 32;
 /// The files that have been read so far.
 pub(super) struct IncludedFiles<'l> {
     limits: &'l Limits,
-    /// File contents, keyed by the name that the compiler looks up. A missing file is empty.
+    /// File contents, keyed by the name that the compiler looks up. A file that does not exist is
+    /// recorded with empty contents.
     read: BTreeMap<String, Bytes>,
     bytes: usize,
     /// Whether a limit was exceeded, after which no more files are read.

@@ -138,7 +138,8 @@ const COMMAND_LINES: &[&str] = &[
     "token revoke a1b2c3d4",
     "token revoke nothing1",
     "whoami",
-    // Generated certificates are random, so the `tls` tests cover the success cases.
+    // These commands all fail. Successful output differs on every run and cannot be compared with a
+    // golden file, so the `tls` tests cover that case.
     "tls ca --dir stack.yaml",
     "tls member db.example",
     "tls client alice --role viewer",

@@ -39,9 +39,8 @@ impl RequestById {
     pub(super) async fn redirect(self, heat: &ApiState) -> Option<Response> {
         let call = Call::new(heat, &self.parts, self.project);
         call.require_cluster_admin("").await.ok()?;
-        // The request failed with "not found", but usually the stack exists and only a resource is
-        // missing. Check for the stack in the requested project before searching all other
-        // projects.
+        // A 404 usually means that a resource is missing, not the stack itself. Check for the stack
+        // in the requested project before searching all other projects.
         if call.stack_by_id("", (self.stack_id, 0)).await.is_ok() {
             return None;
         }

@@ -42,8 +42,8 @@ struct EventExpander {
     /// id instead of resource name, because a resource has both an old and a new object during a
     /// replacement.
     existing: BTreeMap<u64, v1::Event>,
-    /// The stack-wide action that is in progress, such as a suspend. The map holds the resources
-    /// that still need an end event, such as `SUSPEND_COMPLETE`.
+    /// The stack-wide action that is in progress, such as a suspend, and the resources for which no
+    /// final event (such as `SUSPEND_COMPLETE`) has been emitted yet.
     current_action: Option<(HeatState, BTreeMap<String, v1::Event>)>,
 }
 

@@ -66,8 +66,8 @@ fn is_within(stack: &HeatStack, resource: &str, depth: usize) -> bool {
     }
 }
 
-/// Returns whether the request covers the nested stack at `path`, or the resource that represents
-/// it in its parent stack.
+/// Returns whether the event listing should include the nested stack at `path`. A nested stack is
+/// also a resource of its parent, and may match either as a stack or as a resource.
 fn is_in_scope(stack: &HeatStack, scope: &EventScope, path: &str, depth: usize) -> bool {
     let resource = path.trim_end_matches('/');
     match scope {
@@ -76,8 +76,8 @@ fn is_in_scope(stack: &HeatStack, scope: &EventScope, path: &str, depth: usize) 
     }
 }
 
-/// Returns the paths of nested stacks that have no action in progress. Lists the parent stack of
-/// each entry in `paths`, so the result may also include siblings of those entries.
+/// Returns the paths of nested stacks that have no action in progress. Checks the stacks in `paths`
+/// and all of their siblings, because statuses are fetched per parent stack.
 async fn idle_nested_stacks(
     call: &Call,
     stack: &HeatStack,
@@ -152,9 +152,9 @@ impl NestedEventBuilder {
 
     /// Processes an event of the root stack.
     fn push_root_event(&mut self, mut heat_event: HeatEvent) {
-        // Drop an event that repeats the previous state within the same log entry. The start of a
-        // deletion produces two cluster events, which look identical to Heat clients. (In earlier
-        // releases, the first of the two had no action.)
+        // Drop an event that repeats the previous state within the same log entry. For example, the
+        // start of a deletion produces two cluster events, which look identical to Heat clients.
+        // (Earlier releases left the `action` field of the first event empty.)
         let previous = self
             .events
             .iter()
@@ -319,8 +319,8 @@ mod tests {
         builder.push(event(1, "", "create", "in_progress"));
         builder.push(event(2, "g/0/a", "create", "complete"));
         builder.push(event(3, "g/1/a", "create", "complete"));
-        // An event for the group `g` itself. The cluster normally stores only a group's contents,
-        // but adds a resource for the group if another resource references it.
+        // An event for the group `g` itself. A group has events of its own only if another resource
+        // references the group. Otherwise, the cluster stores just the group's contents.
         builder.push(event(4, "g", "create", "complete"));
         builder.push(event(5, "", "create", "complete"));
         let expected = [

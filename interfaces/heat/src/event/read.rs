@@ -92,8 +92,8 @@ pub(super) async fn fetch_recent(
         };
         let is_enough = match lookback {
             Lookback::To(position) => since <= position.0,
-            // The caller wants `count` Heat events, and a cluster event yields at most two. Too few
-            // have been fetched, so fetch another page without translating this one first.
+            // Each fetched event converts to at most two Heat events. If that cannot add up to
+            // `count`, skip the conversion and fetch the next page.
             Lookback::Count(count, ..) if events.len() * 2 < count => false,
             Lookback::Count(_, Some(before), _) if since > before.0 => false,
             Lookback::Count(count, _, is_wanted) => {
@@ -115,8 +115,8 @@ pub(super) async fn fetch_recent(
 
 /// Converts cluster `events`, given newest first, to Heat events.
 ///
-/// Keeps only events from log index `since` onward. A page can end partway through the events of an
-/// older log entry, so those events may be incomplete.
+/// Drops the events before log index `since`, because the last page may contain only some of the
+/// events of its oldest log entry.
 fn translate_since(events: &[v1::Event], since: u64) -> Vec<HeatEvent> {
     let mut translated = fan_out::expand_events(events.iter().rev().cloned().collect());
     translated.retain(|heat_event| heat_event.position.0 >= since);

@@ -34,12 +34,12 @@ pub(super) type EventPosition = (u64, u64);
 /// Spacing between the sort keys of consecutive events. The gap leaves room to insert the generated
 /// start and end events of nested stacks directly before and after an event.
 pub(super) const SLOTS_PER_EVENT: u64 = 256;
-/// Each event owns a range of `SLOTS_PER_EVENT` sort keys, and uses the middle key itself. The
-/// lower keys are for the start events of enclosing nested stacks, and the higher keys for their
-/// end events.
+/// Sort keys are spaced `SLOTS_PER_EVENT` apart, and each event is placed at this offset in the
+/// middle of its range. The gaps leave room to insert the start events of enclosing nested stacks
+/// before the event, and their end events after it.
 pub(super) const BASE_SLOT: u64 = SLOTS_PER_EVENT / 2;
-/// A stack-wide action, such as suspend, is reported as an event for each resource. This is the
-/// number of distinct sort positions available for those events.
+/// Number of sort keys reserved for the per-resource events of a stack-wide action. For example,
+/// suspending a stack emits an event for each resource.
 const MAX_FAN_OUT: u64 = 1 << 20;
 /// Events within a Raft log entry are ordered by sequence number. This number is higher than that
 /// of any real event, so an event that uses it sorts last.
@@ -51,9 +51,9 @@ const LAST_SEQUENCE: u32 = (1 << 18) - 1;
 pub(super) enum Rank {
     /// The event that reports the start of the action, such as `CREATE_IN_PROGRESS`.
     Start,
-    /// A resource's start event for an action on the whole stack, such as `SUSPEND_IN_PROGRESS`.
+    /// Reports that a stack-wide action has started on one resource, as in `SUSPEND_IN_PROGRESS`.
     ResourceStart,
-    /// A resource's end event for an action on the whole stack, such as `SUSPEND_COMPLETE`.
+    /// Reports that a stack-wide action has finished on one resource, as in `SUSPEND_COMPLETE`.
     ResourceEnd,
     /// The event that reports the end of the action, such as `CREATE_COMPLETE`.
     End,

@@ -10,7 +10,8 @@ const UNSUPPORTED_SERVICES: [&str; 11] = [
     "Zaqar", "Zun",
 ];
 
-/// Returns the service's name if the problem is a resource type of an unsupported service.
+/// If `problem` reports an unknown resource type `OS::SERVICE::TYPE`, and Anneal does not support
+/// that OpenStack service, returns `SERVICE`.
 pub(super) fn unsupported_service(problem: &Problem) -> Option<&str> {
     let name = problem.argument("name")?.strip_prefix("OS::")?;
     let (service, _) = name.split_once("::")?;
@@ -79,7 +80,7 @@ fn reference_place(field: &str) -> String {
     place.replacen(".properties", ".Properties", 1)
 }
 
-/// Translates a constraint violation.
+/// Returns the message that Heat would report for a constraint violation.
 fn constraint_message(problem: &Problem) -> Option<String> {
     // As in Heat, the constraint's description replaces the default message.
     if let Some(description) = problem.argument("description") {

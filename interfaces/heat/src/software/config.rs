@@ -140,8 +140,8 @@ impl Software {
     }
 }
 
-/// Fills in the missing or null fields of a software config's input or output: `type`,
-/// `description`, and the additional field `name`.
+/// Sets defaults for the missing or null fields of a software config's input or output. Covers
+/// `type`, `description`, and one more field that the caller passes as `(name, default)`.
 fn fill_defaults(variable: &mut Value, (name, default): (&str, &Value)) {
     let Some(variable) = variable.as_object_mut() else {
         return;

@@ -161,8 +161,8 @@ async fn apply_status(
     let failed = match body.get("status").and_then(Value::as_str) {
         Some("COMPLETE") => false,
         Some("FAILED") => true,
-        // The request reports no result, so no signal is sent. Only wait until the deployment has
-        // started, so that the agent on the server can fetch it.
+        // The deployment has not finished, so there is no result to signal. Wait until the
+        // deployment has started and is therefore visible to the agent on the server.
         None | Some("IN_PROGRESS") => return wait_until_started(call, deployment).await,
         Some(other) => {
             let text = format!("status: expected COMPLETE, IN_PROGRESS or FAILED, not {other:?}");
@@ -349,8 +349,8 @@ impl Software {
         into_object(json!({ "config_id": self.id, "input_values": values, "action": action }))
     }
 
-    /// Returns the payload and the time of the latest signal. Returns an empty object and 0 if the
-    /// deployment has no signal, or if the caller may not read signals.
+    /// Returns the payload and the timestamp of the latest signal that the deployment received.
+    /// Returns `({}, 0)` if no signal has arrived, or if the caller may not read signals.
     async fn latest_signal(&self, call: &Call) -> Result<(JsonObject, u64), ApiError> {
         if self.resource.instance == 0 {
             return Ok(Default::default());

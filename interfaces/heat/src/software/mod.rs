@@ -51,8 +51,8 @@ const SPEC_PARAMETER: &str = "asked";
 /// Name of the masked stack parameter that holds a software deployment's config, if the config
 /// contains secrets.
 ///
-/// A config is normally stored in [`SPEC_PARAMETER`], but any viewer can read that parameter. For a
-/// secret config, only the name is stored there.
+/// Other configs are stored in [`SPEC_PARAMETER`], which any viewer can read. For a secret config,
+/// `SPEC_PARAMETER` reveals only the config's name.
 const SECRET_CONFIG: &str = "secret_config";
 
 /// Returns whether a software deployment's config contains secrets, and is therefore stored in the
@@ -80,9 +80,10 @@ fn standalone_id(uids: UuidCodec, stack: u64) -> String {
     uids.encode(stack, path_id(STANDALONE))
 }
 
-/// Returns the physical id reported to Heat clients. For a software config or deployment, returns
-/// the UUID from `software_id` instead, because clients use the physical id to fetch the object
-/// through the API.
+/// Returns the physical id to report to Heat clients, which is normally `resource.physical_id`.
+///
+/// Software configs and deployments are the exception. Clients use the reported id to fetch these
+/// objects, so the id must be the API's UUID from `software_id`.
 pub(crate) fn physical_id(uids: UuidCodec, stack: &HeatStack, resource: &v1::Resource) -> String {
     let mut software = CONFIG_TYPES.iter().chain(&DEPLOYMENT_TYPES);
     match !resource.physical_id.is_empty() && software.any(|name| *name == resource.r#type) {
@@ -162,8 +163,8 @@ fn field_or(body: &JsonObject, name: &str, default: Value) -> Value {
 /// Creates or updates the hidden stack that stores a software config or deployment created through
 /// the API. Returns the stack's id.
 ///
-/// `spec` holds the client's request, and becomes a stack parameter. The stack's only resource gets
-/// `properties`, whose expressions read that parameter.
+/// The stack has a single resource, defined by `type_name` and `properties`. The client's request,
+/// `spec`, is stored as a stack parameter that `properties` can reference.
 async fn submit_standalone(
     call: &Call,
     (name, mut mode): (&str, SubmitMode),
@@ -185,8 +186,8 @@ async fn submit_standalone(
         body["template"]["parameters"][SECRET_CONFIG] = json!({ "type": "json", "hidden": true });
         match secret_config {
             Some(config) => body["parameters"][SECRET_CONFIG] = config,
-            // The request does not change the secret config. A full update would reset the omitted
-            // `SECRET_CONFIG` parameter, so send a patch, which keeps its value.
+            // No new secret config was given. Submit a patch to keep the stored value, because a
+            // full update resets omitted parameters.
             None => mode = SubmitMode::Patch,
         }
     }

@@ -30,9 +30,9 @@ fn into_tree(resources: JsonObject) -> JsonObject {
 
 /// Inserts a resource into the tree at `path`, such as `group/0/server`.
 ///
-/// `group` sorts before its children, so it was already inserted as an ordinary resource. Its first
-/// child turns that entry into a nested stack. Only `type` is kept, because a nested stack has no
-/// object of its own to adopt.
+/// Resources arrive in sorted order, so `group` may already be in the tree as a leaf. That leaf is
+/// then replaced by a nested stack with the same `type`. The other fields are dropped, because a
+/// nested stack has no cloud object of its own.
 fn insert_resource(level: &mut JsonObject, path: &str, mut resource: Value) {
     let Some((first, rest)) = path.split_once('/') else {
         if !level.contains_key(path) {

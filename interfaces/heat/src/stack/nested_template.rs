@@ -43,8 +43,8 @@ impl NestingLevel {
         }
     }
 
-    /// Descends one nesting level, to the stack declared by `name`. `name` is a resource in this
-    /// level's template or, if this level is a resource group, an element of the group.
+    /// Returns the nested stack `name` directly below this stack. `name` is normally a resource
+    /// name. If this stack is a resource group, `name` identifies an element of the group.
     pub(super) fn child(&self, export: &Value, name: &str) -> Self {
         let resource = match &self.template {
             Some(template) => match template.get("Resources") {

@@ -65,8 +65,9 @@ pub(super) async fn update(call: &Call, stack: HeatStack, mode: SubmitMode) -> A
     });
     let body = JsonObject::from_iter([("files".to_owned(), files.collect::<JsonObject>().into())]);
     let mut submission = Submission::from_body(call, body, &stack.root_name, SubmitMode::Patch)?;
-    // The nested stack's update was computed as a diff against `stack.revision`. Have the cluster
-    // reject the update if the root stack has changed since.
+    // A nested stack is updated by patching its root stack. The patch was computed against the
+    // root's revision `stack.revision`, so the cluster must reject the patch if the root has
+    // changed since.
     submission.header.base_revision = Some(stack.revision);
     submission.header.nested_update = Some(v1::NestedUpdate {
         path: stack.path.trim_end_matches('/').to_owned(),

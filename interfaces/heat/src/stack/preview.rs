@@ -103,8 +103,8 @@ async fn update(call: Call, mode: SubmitMode) -> ApiResult {
             // Whether this resource is replaced depends on a value that is not known yet. Heat has
             // no "maybe" category and assumes that unknown values change, so report a replacement.
             _ if resource.may_be_replaced => "replaced",
-            // An ordinary resource takes over the name of a nested stack, whose resources are
-            // deleted. The plan calls this a create, but to a Heat client it is a replacement.
+            // The template changes a nested stack into an ordinary resource of the same name.
+            // Anneal plans this as deletes and a create, but Heat clients expect a replacement.
             "create" if !resource.nests && parents.contains(&*resource.name) => "replaced",
             "create" => "added",
             "update" | "take_back" => "updated",

@@ -82,9 +82,9 @@ async fn first_nested_failure(
 /// Returns the failed action of a resource and the reason for the failure.
 fn failure_of(stack: &HeatStack, resource: &v1::Resource) -> (HeatState, String) {
     let state = resource_state(resource);
-    // A resource can block the stack without being in a failed state. This happens if
-    // `restricted_actions` in the environment forbade its action. In that case, report the stack's
-    // action as failed, such as `UPDATE_FAILED`.
+    // If the environment's `restricted_actions` forbids a change to a resource, the stack is
+    // blocked although the resource has not failed. Report the stack's action as failed in that
+    // case, such as `UPDATE_FAILED`.
     let state = match state.has_failed() {
         true => state,
         false => HeatState::new(&stack.state.action, "failed"),

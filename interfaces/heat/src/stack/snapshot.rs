@@ -46,10 +46,8 @@ async fn render_with_data(
     Ok(render_snapshot(snapshot, &state, &reason, export))
 }
 
-/// Makes `stack` report the progress of its snapshot, if its last action was to take a snapshot.
-///
-/// Sets `stack.state` from the progress of the volume backups and server images, and returns the
-/// status reason. Returns `None` after any other action.
+/// If the stack's last action was a snapshot, sets `stack.state` from the progress of the volume
+/// backups and server images, and returns the status reason. Returns `None` after any other action.
 pub(super) async fn show_progress(
     call: &Call,
     stack: &mut HeatStack,
@@ -128,9 +126,8 @@ pub(crate) async fn delete(call: Call) -> ApiResult {
 
 /// Deletes a snapshot as part of deleting its stack.
 ///
-/// Deletes the snapshot's record first, and then its volume backups and server images. Deleting the
-/// stack would remove the record too, but that step can fail. The stack would then list a snapshot
-/// without data.
+/// The snapshot's record is deleted before its volume backups and server images. Otherwise, if the
+/// stack's deletion failed, the stack would still list a snapshot whose data is gone.
 pub(super) async fn delete_with_stack(
     call: &Call,
     stack: &HeatStack,

@@ -33,7 +33,8 @@ struct SavedType {
     source: &'static str,
     /// The resource type that stores the copied data: a volume backup or a server image.
     copy: &'static str,
-    /// The property of the backup or image that identifies the volume or server to copy.
+    /// Name of the property, such as `volume_id`, that tells the `copy` resource which object to
+    /// back up.
     source_property: &'static str,
     /// The key in an exported resource's `resource_data` under which Heat stores the id of the
     /// volume backup or server image.
@@ -140,8 +141,8 @@ async fn export_source(call: &Call, stack: &HeatStack, revision: u64) -> Result<
     fetch_export(call, stack, reference).await
 }
 
-/// Starts to copy the volumes and servers of `stack` for a new snapshot. Returns `false` if the
-/// stack has nothing to copy.
+/// Starts creating the volume backups and server images for a new snapshot of `stack`. Returns
+/// `false` if the stack has nothing to back up.
 pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Result<bool, ApiError> {
     let sources = objects(call, stack, SAVED_TYPES.map(|saved| saved.source)).await?;
     if sources.is_empty() {
@@ -185,8 +186,8 @@ pub(super) async fn save(call: &Call, stack: &HeatStack, snapshot: &str) -> Resu
     Ok(true)
 }
 
-/// Returns the template resource that saves the data of `source` for a snapshot: a backup for a
-/// volume, or an image for a server. Returns `None` if `source` has no data to save.
+/// Builds the resource definition for a backup of the volume `source`, or for an image of the
+/// server `source`. Returns `None` if `source` has no data to save.
 fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     let mut saved_types = SAVED_TYPES.into_iter();
     let saved = saved_types.find(|saved| saved.source == source.r#type)?;
@@ -211,7 +212,8 @@ fn copy_definition(source: &v1::Resource, declared: &Value) -> Option<Value> {
     Some(copy)
 }
 
-/// Returns the finished volume backups and server images in a snapshot's hidden data stack.
+/// Returns a snapshot's finished volume backups and server images. `data` is the hidden stack that
+/// manages these objects.
 async fn copies(
     call: &Call,
     data: &HeatStack,

@@ -47,8 +47,7 @@ pub(super) struct NestedDescriber<'e> {
     bytes_left: Cell<Option<usize>>,
 }
 
-/// The enclosing template of a resource, with the context needed to resolve the resource's
-/// properties and template file.
+/// The template that declares a resource, with that template's parameter values and directory.
 #[derive(Clone, Copy)]
 struct Parent<'t> {
     template: &'t Value,

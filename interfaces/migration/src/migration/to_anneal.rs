@@ -15,7 +15,8 @@ use crate::plan::{Plan, Progress};
 use crate::software;
 
 impl Migration<'_> {
-    /// Checks the move of a stack from Heat to Anneal. Has no side effects.
+    /// Checks whether a stack can be migrated from Heat to Anneal, and returns the plan. Has no
+    /// side effects.
     ///
     /// # Errors
     ///
@@ -198,9 +199,9 @@ impl Migration<'_> {
             Some(found) if backup.state.adopted_id == Some(found.id) => {
                 (found.revision, self.retry_failed(name).await?)
             }
-            // Anneal already has a stack with this name. An interrupted run may have created the
-            // stack without seeing the response. Resend the request with the same id to find out.
-            // The request succeeds only if it created this stack.
+            // Anneal already has a stack with this name, possibly created by an interrupted run.
+            // Resend that run's request with the same request id. The cluster either recognizes the
+            // duplicate and reports success, or rejects the request because the stack is unrelated.
             Some(_) => self.submit(name, backup).await?,
         };
         let mut follow = (self.client).follow(&stack, Goal::Converged { revision }, index);

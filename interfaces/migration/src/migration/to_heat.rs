@@ -16,7 +16,8 @@ use crate::software::{self, created_id};
 const INTERNAL_PORTS: &str = "internal_ports";
 
 impl Migration<'_> {
-    /// Checks the move of a stack from Anneal to Heat. Has no side effects.
+    /// Checks whether a stack can be migrated from Anneal to Heat, and returns the plan. Has no
+    /// side effects.
     ///
     /// # Errors
     ///
@@ -168,8 +169,8 @@ impl Migration<'_> {
     }
 
     /// Finishes a migration to Heat: waits until Anneal has abandoned the stack, and then adopts
-    /// the stack in Heat. If Heat's adoption fails, returns the stack to Anneal and reports an
-    /// error.
+    /// the stack in Heat. If Heat's adoption fails, imports the stack back into Anneal and returns
+    /// an error.
     pub(super) async fn finish_export(&self, name: &str, backup: &mut Backup) -> Result<(), Error> {
         if backup.state.direction == Direction::ToHeat {
             self.wait_until_released(name, backup).await?;
@@ -220,9 +221,9 @@ impl Migration<'_> {
             (None, Some(found)) if found.stack_status.starts_with("CREATE_") => {
                 return Ok(Some("another stack has taken the name".to_owned()));
             }
-            // Heat has a stack with this name but a different template. That stack may be
-            // unrelated, or may be ours from an interrupted run and updated since. The two cases
-            // look the same, so let the operator decide.
+            // Heat has a stack with this name but a different template. Either the stack is
+            // unrelated, or an interrupted migration created the stack and a user updated it later.
+            // The two cases look the same, so let the operator decide.
             (None, Some(_)) => {
                 return Err(Error::refused(
                     format!(
@@ -284,7 +285,7 @@ impl Migration<'_> {
     }
 }
 
-/// Builds the request with which Heat adopts an export. The environment, files and tags are
+/// Builds the body of a Heat adopt request from a stack export. The environment, files and tags are
 /// separate fields, because Heat reads only the template, parameters and resources from
 /// `adopt_stack_data`.
 fn adoption_request(name: &str, export: &Value) -> Value {

@@ -1,4 +1,4 @@
-//! Tests moves of stacks whose objects are in the fake OpenStack.
+//! Tests migrations between Heat and Anneal for stacks that manage objects in a fake OpenStack.
 
 use anneal_client::{StackName, Submission, SubmitOptions, Text};
 use anneal_openstack_fake::FakeOpenStack;

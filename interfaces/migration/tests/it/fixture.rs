@@ -41,7 +41,7 @@ pub(crate) fn outages() -> impl Iterator<Item = Outage> {
 pub(crate) struct Fixture {
     pub(crate) heat: FakeHeat,
     pub(crate) client: Client,
-    /// Environments that every import adds.
+    /// Extra environments to add to each stack that is imported from Heat.
     pub(crate) environments: Vec<String>,
     member: Member,
     directory: TempDir,
@@ -153,7 +153,8 @@ impl Fixture {
         }
     }
 
-    /// Returns the resources that an update without any change would act on.
+    /// Previews an update with the stack's current template and parameters. Returns the resources
+    /// that would change or have drifted.
     pub(crate) async fn planned_changes(&self, name: &str) -> Vec<v1::PreviewResource> {
         let (submission, options) = parameter_update(name, &[]);
         let mut preview = self

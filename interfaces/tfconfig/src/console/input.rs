@@ -20,7 +20,7 @@ pub(super) struct Input {
 }
 
 impl Input {
-    /// Returns whether earlier lines are waiting for the rest of their expression.
+    /// Returns whether the buffer holds an incomplete multi-line expression.
     pub(super) fn is_pending(&self) -> bool {
         !self.text.is_empty()
     }

@@ -38,7 +38,8 @@ pub(super) enum Format {
 }
 
 impl Format {
-    /// Returns the format that a file name ends in, or `None` if the name is not an archive's.
+    /// Determines the archive format from a file name's extension. Returns `None` if the name has
+    /// no archive extension.
     pub(super) fn of_name(name: &str) -> Result<Option<Self>, String> {
         let has = |extension: &str| name.ends_with(&format!(".{extension}"));
         let unsupported = ["bz2", "tbz2", "xz", "txz", "zst", "tzst"];

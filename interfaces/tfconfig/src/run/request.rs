@@ -27,7 +27,8 @@ pub struct RequestOptions<'a> {
     pub targets: &'a [String],
     /// The arguments of `-replace`.
     pub replace: &'a [String],
-    /// The absolute path of a state file to import, which is not uploaded with the directory.
+    /// The absolute path of a state file to import. This file is excluded from the directory
+    /// upload.
     pub state_file: Option<PathBuf>,
 }
 
@@ -36,8 +37,8 @@ pub struct RequestOptions<'a> {
 #[derive(Debug)]
 pub struct Prepared {
     pub configuration: v1::Configuration,
-    /// The variables that may be written to a saved plan. `None` if the configuration declares no
-    /// ephemeral variables.
+    /// The non-ephemeral variables, which may be written to a saved plan. `None` if no variable is
+    /// ephemeral, in which case all variables may be written.
     pub storable_variables: Option<StorableVariables>,
     /// The name and contents of each file to upload.
     pub files: Vec<(String, Vec<u8>)>,
@@ -123,8 +124,8 @@ fn storable_variables(loaded: &Loaded) -> Option<StorableVariables> {
     (!ephemeral.is_empty()).then_some(StorableVariables { source, ephemeral })
 }
 
-/// Adds the values of the `ephemeral` variables to the variables of a saved plan. They come from the
-/// environment, from the variable files in the current directory, and from `options`.
+/// Adds the values of the `ephemeral` variables to the variables of a saved plan. Reads these
+/// values from the environment, the variable files in the current directory, and `options`.
 ///
 /// # Errors
 ///
@@ -142,9 +143,10 @@ pub fn add_ephemeral_variables(
     })?;
     let is_ephemeral = |name: &str| ephemeral.iter().any(|it| it == name);
     let explicit = sources.split_off(sources.len().saturating_sub(options.len()));
-    // Order the sources so that later entries win: first the environment and the automatically
-    // loaded files, then the saved values, then `-var` and `-var-file`. If such an option overrides
-    // a saved value, the plan is rejected as stale.
+    // Later entries take precedence. Put the environment and the automatically loaded files before
+    // the saved values, and `-var` and `-var-file` after them. An option that conflicts with a
+    // saved value is therefore not silently ignored: the inputs change, and the plan is rejected as
+    // stale.
     variables.splice(
         ..0,
         sources

@@ -54,7 +54,8 @@ impl<'a> Session<'a> {
         })
     }
 
-    /// Loads the configuration, and installs missing modules, or all modules with `upgrade`.
+    /// Loads the configuration, and installs missing modules. If `upgrade` is set, reinstalls all
+    /// modules.
     pub(super) fn load(
         &self,
         host: &LocalHost,

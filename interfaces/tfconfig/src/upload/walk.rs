@@ -32,11 +32,12 @@ pub(super) struct Selection<'a> {
     /// Canonical paths of the directories that make up the project. A symbolic link is followed
     /// only if its target is inside one of them.
     boundaries: Vec<PathBuf>,
-    /// The canonical paths of the variable files and the state that the command reads.
+    /// The canonical paths of the command's input files: variable files and any Terraform state
+    /// file.
     inputs: Vec<PathBuf>,
     max_file_bytes: u64,
     bytes: u64,
-    /// Whether each file is executable, by its path from `top`.
+    /// The selected files. Maps each path, relative to `top`, to whether the file is executable.
     pub(super) files: BTreeMap<String, bool>,
 }
 

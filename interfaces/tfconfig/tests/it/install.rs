@@ -127,7 +127,7 @@ impl Fixture {
         self.installer_with(false, "secret")
     }
 
-    /// Installs the module `m` in a new run, and returns its `main.tf`.
+    /// Installs the module `m` with a fresh `Installer`, and returns the module's `main.tf`.
     fn install(&self, source: &str, version: Option<&str>) -> String {
         let directory = self.installer().install("m", source, version);
         let directory = directory.unwrap_or_else(|error| panic!("{error}"));

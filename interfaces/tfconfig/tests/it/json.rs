@@ -1,5 +1,6 @@
-//! `data/json/plan.json` is the output of `tofu show -json` for `data/json/config` with
-//! `-var size=2` and the state of [`prior_state`], without `timestamp` and `relevant_attributes`.
+//! The expected output, `data/json/plan.json`, was generated with `tofu show -json`. The plan used
+//! `data/json/config`, `-var size=2` and the state of [`prior_state`]. The fields `timestamp` and
+//! `relevant_attributes` were then removed.
 
 use std::path::Path;
 use std::sync::Arc;

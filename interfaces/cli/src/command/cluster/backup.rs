@@ -202,9 +202,9 @@ impl Inspect {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let in_environment = self.key.is_absent();
         let mut contents = read_summary(&self.file, self.key.source()).await;
-        // The key came from the environment, and may be newer than the backup. A wrong key does not
-        // mean that the backup is invalid. Retry without a key, to show the unencrypted part of the
-        // summary.
+        // The key from the environment may have been rotated since the backup was taken, so the
+        // backup may be valid despite the error. Retry without a key, to show the unencrypted part
+        // of the summary.
         if in_environment && contents.is_err() {
             contents = self::read_summary(&self.file, None).await;
         }

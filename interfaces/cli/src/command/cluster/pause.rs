@@ -65,14 +65,13 @@ struct PendingAction {
     resource: String,
     action: &'static str,
     because: String,
-    /// Whether the action may create an object that already exists. A cluster restored from a
+    /// Whether the action may create a duplicate of an existing object. A cluster restored from a
     /// backup may be unable to find the objects that were created after the backup.
     may_duplicate: bool,
 }
 
-/// Number of audit log pages to read, newest first, to find out whether the cluster was just
-/// restored from a backup. A restored cluster starts paused and logs few requests, so the entry is
-/// near the top.
+/// Number of audit log pages to search, newest first, for an entry that records a restore from
+/// backup. A restored cluster starts paused and logs few requests, so a few pages are enough.
 const AUDIT_PAGES: usize = 10;
 
 const PENDING_COLUMNS: &[&str] = &["stack", "resource", "action", "reason"];

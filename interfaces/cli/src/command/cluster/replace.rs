@@ -118,9 +118,9 @@ impl Replace {
 ///
 /// The first choice is the newest learner that is waiting to become a voter.
 ///
-/// Without such a learner, the new member may already be a voter. The sign of that is an even
-/// number of voters, counting `old`, because clusters normally have an odd number. In that case,
-/// picks the newest voter if it joined after `old`.
+/// Otherwise, counts the voters, including `old`. Clusters normally have an odd number, so an even
+/// number suggests that the replacement has already been promoted. In that case, picks the newest
+/// voter if it joined after `old`.
 fn infer_replacement(members: &[v1::Member], old: &v1::Member) -> Option<u64> {
     let others = members.iter().filter(|member| member.id != old.id);
     let (learners, voters): (Vec<_>, Vec<_>) = others.partition(|member| member.role == "learner");

@@ -60,7 +60,7 @@ impl Output {
         self.print(ctx.format(), &found?)
     }
 
-    /// Returns the name of the stack whose outputs to print. If the name was derived from a
+    /// Determines which stack to read the outputs from. If the stack's name was derived from a
     /// directory of `.tf` files, also returns that directory and its Terraform workspace.
     fn select(&self, ctx: &CliContext) -> Outcome<(StackName, Option<Identity>)> {
         let template = Path::new(DEFAULT_TEMPLATE);

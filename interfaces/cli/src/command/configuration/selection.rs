@@ -1,8 +1,8 @@
 //! Decides whether a command's arguments refer to a directory of `.tf` files or to an Anneal
 //! template.
 //!
-//! If both readings are possible, the template wins. A stack that was created from a template also
-//! wins over a directory.
+//! If the arguments are ambiguous, the template takes precedence. The `.tf` files are also ignored
+//! if the arguments name an existing stack that was created from a template.
 
 use std::path::{Path, PathBuf};
 
@@ -50,8 +50,8 @@ pub(crate) async fn select(
     Ok((!is_stack).then(|| directory.into()))
 }
 
-/// Fails if `argument` looks like a mistyped directory of `.tf` files: the path does not exist, and
-/// either ends with `/` or resembles the name of such a directory.
+/// Fails if `argument` does not exist and was probably meant as a directory of `.tf` files. Either
+/// `argument` ends with `/`, or a directory with a similar name contains `.tf` files.
 pub(crate) async fn reject_missing(ctx: &CliContext, argument: &str) -> Outcome {
     let (path, may_be_stack) = (Path::new(argument), could_be_stack_name(argument));
     if path.exists() || (may_be_stack && Path::new(DEFAULT_TEMPLATE).exists()) {

@@ -100,9 +100,9 @@ impl Selection {
         if directory.is_none() || argument.is_some() || file.is_some() {
             return Ok(directory);
         }
-        // No path was given, and the current directory has `.tf` files. The command may still
-        // target an existing stack, either through `--stack` or by destroying the only stack in
-        // local state. If that stack was created from a template, ignore the `.tf` files.
+        // No path was given, and the current directory has `.tf` files. Ignore these files if the
+        // command targets an existing stack that was created from a template. The target is the
+        // value of `--stack`. For a deletion, the default is the only stack in local state.
         let may_select_stack =
             stack.is_some() || (is_deletion && !ctx.has_endpoints() && Embedded::exists());
         let is_template = may_select_stack && configuration::selects_template(ctx, stack).await?;
@@ -111,8 +111,8 @@ impl Selection {
 
     /// Returns the positional argument or the value of `--stack`, whichever was given.
     ///
-    /// Both are allowed only if the argument is a template, as in `web.yaml --stack prod`. The
-    /// argument is then treated as `--file`, and the stack name is returned.
+    /// Passing both is an error unless the argument is a template, as in `web.yaml --stack prod`.
+    /// The argument is then treated as `--file`, and the stack name is returned.
     fn merge_argument(&mut self, argument: Option<String>) -> Outcome<Option<String>> {
         match (argument, &self.stack) {
             (argument, None) => Ok(argument),

@@ -20,14 +20,14 @@ const CONFIG_FLAG: &str = "config";
 /// serve` flags and the TLS flags, because each flag corresponds to a key.
 pub(super) struct ConfigKeys(Command);
 
-/// The number of values that a key takes.
+/// Whether a configuration key holds a boolean, a single value or a list.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum ValueKind {
     /// A boolean.
     Switch,
-    /// A single value.
+    /// The key takes one value.
     Single,
-    /// Any number of values.
+    /// The key takes a list of values.
     List,
 }
 
@@ -57,8 +57,8 @@ impl ConfigKeys {
         self.all().find(|key| key.name == name)
     }
 
-    /// Returns the flag names of the configuration keys whose clap argument ID satisfies
-    /// `predicate`.
+    /// Calls `predicate` with the clap argument ID of each configuration key, and returns the flag
+    /// names of the matching keys.
     pub(super) fn names_of(&self, predicate: impl Fn(&str) -> bool) -> Vec<String> {
         let keys = self
             .all()

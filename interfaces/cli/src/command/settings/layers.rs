@@ -45,7 +45,7 @@ pub(crate) struct Setting {
     pub(crate) values: Vec<String>,
     pub(crate) origin: Origin,
     pub(crate) is_list: bool,
-    /// Whether the key is a boolean.
+    /// Whether the setting's value is a boolean.
     pub(crate) is_switch: bool,
     /// Whether the value must be masked in output.
     pub(crate) is_secret: bool,

@@ -124,7 +124,7 @@ impl Approve {
         Ok(actions)
     }
 
-    /// Prints the output of `anneal stack approve` when no approval is sent, for example with
+    /// Prints the command's output without approving any action. Used, for example, with
     /// `--preview` or if `actions` is empty.
     async fn print_only(
         &self,

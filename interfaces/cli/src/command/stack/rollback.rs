@@ -50,8 +50,8 @@ impl Rollback {
         if !self.preview && self.plan.plan.is_none() {
             return self.run_without_plan(ctx).await;
         }
-        // Both `--preview` and `--plan` compute a plan, which requires reading the real objects.
-        // Both purposes below allow an embedded member to perform such reads.
+        // Computing a plan requires reading the real objects, so choose a `Purpose` that lets an
+        // embedded member read them.
         let purpose = match self.preview {
             true => Purpose::ReadObjects,
             false => Purpose::ChangeThenExecute,

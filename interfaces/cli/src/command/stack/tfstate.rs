@@ -204,9 +204,9 @@ impl TfstateImport<'_> {
                     return Ok((generated, previewed));
                 }
                 Err(error) if may_retry && conversion.correct_problems(error.problems()) => {}
-                // The last automatic edit may have broken the template. If so, discard that edit,
-                // and return the previous template and its preview. The preview then still shows
-                // the change that the edit tried to remove.
+                // This loop edits the template to eliminate planned changes, and the last edit may
+                // have made the template invalid. If so, fall back to the previous template and its
+                // preview, even though that preview still has changes.
                 Err(error) => {
                     return last
                         .filter(|_| !error.problems().is_empty())

@@ -188,8 +188,8 @@ pub(crate) fn events(stack: &str) -> Vec<v1::Event> {
     events
 }
 
-/// Returns the final events of a deleted stack whose name has since been reused. A watch that
-/// started earlier reports the deletion, not the new stack.
+/// Returns the last events of a deleted stack. A watch that was opened before the deletion receives
+/// these events, even if a new stack has taken the same name.
 pub(crate) fn deleted_stack_events(stack: &str) -> Vec<v1::Event> {
     let [revised, deleted] = events(stack).try_into().expect("two events");
     vec![

@@ -156,9 +156,9 @@ fn local_member_neither_repairs_nor_resumes_until_the_plan_is_confirmed() {
 
     let terminal = project.terminal("apply --stack shop");
     terminal.question();
-    // `apply` is waiting at its prompt, and runs a member in its own process. Make that member
-    // detect the modified page. The member must not repair the drift, because the plan has not been
-    // confirmed.
+    // While `apply` waits at its prompt, run a drift check on its embedded member. The check finds
+    // that the file `page` was modified. The member must not repair the file, because the plan has
+    // not been confirmed.
     let address = project.read(".anneal/address");
     project.run(&format!("--endpoints {address} stack check shop"), 0);
     assert_eq!(terminal.answer("no\n").0, 1);

@@ -22,8 +22,10 @@ resources:
     properties: { path: { list_join: [-, [HOME/logs, { get_resource: port }]] } }
 ";
 
-/// Deletes the file `port`, and runs a drift check that must exit with `code`. The recreated port
-/// gets a new id, so both directories that depend on the id must be replaced.
+/// Causes drift by deleting the file `port`, and runs a drift check that must exit with `code`.
+///
+/// Drift repair recreates the `port` resource with a new id. The template's two directory resources
+/// depend on that id, so both then need to be replaced.
 fn lose_port(project: &Project, code: i32) {
     fs::remove_file(project.path("port")).unwrap();
     project.run("stack check shop --wait", code);
@@ -80,9 +82,9 @@ fn action_held_during_the_question_is_not_approved() {
     let terminal = project.terminal("stack approve shop --wait");
     assert_contains(&terminal.question(), &["1 action held", "data-1"]);
 
-    // Leave the first prompt open. Meanwhile, approve its replacement from another command, and
-    // cause a second replacement that also needs approval. Answering the stale prompt must not
-    // approve the second replacement.
+    // While the prompt is open, approve the same action from another command. Then cause more
+    // drift, so that a new action needs approval. Answering the stale prompt must not approve the
+    // new action.
     project.run("stack approve shop --yes --wait", 0);
     lose_port(&project, 3);
     let (_, screen) = terminal.answer("yes\n");

@@ -1,5 +1,5 @@
-//! Tests that `up` and `down` prompt or warn if they may have selected the wrong stack or template,
-//! and in no other case.
+//! Tests the prompts and warnings that `up` and `down` show if they may have selected the wrong
+//! stack or template. Also tests that other runs show neither.
 
 use super::project::{Project, SHOP, assert_contains, member};
 

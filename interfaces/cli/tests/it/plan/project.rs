@@ -1,4 +1,5 @@
-//! A project directory with a template, which uses either local state or a member.
+//! Test fixture for a project directory that contains a template. Commands run against either local
+//! state or a cluster member.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -9,7 +10,8 @@ use tempfile::TempDir;
 use crate::program::pty::Terminal;
 use crate::program::{CliOutput, Member, anneal_in};
 
-/// A stateful directory and a stateless file. `HOME` is the project directory.
+/// A template with one stateful resource (`data`) and one stateless resource (`page`). `HOME` is a
+/// placeholder for the project directory.
 pub(super) const SHOP: &str = "
 parameters:
   folder: { type: string, default: data }

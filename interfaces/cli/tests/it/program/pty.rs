@@ -51,7 +51,8 @@ impl Terminal {
         })
     }
 
-    /// Types `keys` at the question, and returns the exit code and the whole output.
+    /// Waits for the command's prompt, and types `keys`. Returns the exit code and the whole
+    /// output.
     pub(crate) fn answer(mut self, keys: &str) -> (i32, String) {
         self.question();
         let keyboard = self.child.stdin.as_mut().unwrap();
@@ -70,7 +71,8 @@ impl Terminal {
 
 impl Drop for Terminal {
     fn drop(&mut self) {
-        // Closing the terminal sends SIGHUP to the command.
+        // `child` is the process that owns the terminal. Killing it closes the terminal, which
+        // sends SIGHUP to the command.
         let _ = self.child.kill();
         let _ = self.child.wait();
     }

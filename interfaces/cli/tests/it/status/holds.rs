@@ -1,4 +1,4 @@
-//! Tests that every view of a stack shows its held actions and its reported drift.
+//! Tests that every view of a stack shows the actions that await approval and the detected drift.
 
 use std::fs;
 

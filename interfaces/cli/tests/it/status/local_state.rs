@@ -93,9 +93,9 @@ fn up_and_down_work_while_the_ui_is_running() {
     project.run("down app", 0);
     assert!(!project.path("page").exists());
 
-    // `anneal ui` creates a `shared` file, which lets other commands use its member. Kill the
-    // process so that the file stays behind. The next `up` must not inherit that marker, so a
-    // concurrent `down` must fail.
+    // Killing `anneal ui` leaves its `shared` file behind. That file allows other commands to run
+    // changes on the embedded member. `up` does not share its member, so a concurrent `down` must
+    // be rejected despite the stale file.
     ui.kill();
     project.write_template(CHAIN);
     let mut up = project.spawn("up app.yaml", "up.log");

@@ -1,4 +1,5 @@
-//! Tests that the status of stacks, resources and engines is true, and that its advice helps.
+//! Tests that the CLI reports the correct status for stacks, resources and engines, and suggests
+//! next steps that work.
 
 mod data_source;
 mod holds;

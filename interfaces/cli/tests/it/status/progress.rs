@@ -1,4 +1,4 @@
-//! Tests that only the actions that an engine has started count as running.
+//! Tests that an action is not reported as running until an engine has started it.
 
 use std::fs;
 

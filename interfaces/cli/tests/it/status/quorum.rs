@@ -1,4 +1,4 @@
-//! Tests for what a member reports, and the CLI advises, after the cluster has lost its quorum.
+//! Tests the status output and the recovery hints after the cluster has lost its quorum.
 
 use super::{Project, assert_says};
 use crate::program::{Member, command};
@@ -29,7 +29,7 @@ fn dead_engine_is_unreachable_and_no_new_member_is_advised() {
     let unreachable: Vec<_> = engines.map(|it| it["unreachable"] == true).collect();
     assert_eq!(unreachable, [false, true, true]);
     // With 200ms, the request times out before the member can report that it lacks a quorum. The
-    // advice must be right in that case too.
+    // error must still include the correct recovery hint.
     for timeout in ["200ms", "3s"] {
         let error = project.run(&format!("stack list --timeout {timeout}"), 1);
         assert_says(&error, &["existing data directories"], &["anneal serve"]);

@@ -14,8 +14,8 @@ use rustls::{
     ClientConfig, ClientConnection, RootCertStore, ServerConfig, ServerConnection, Stream,
 };
 
-/// Runs a handshake between the certificates named `server` and `client`, with `name` as the
-/// expected server name. If both sides fail, returns the client's error.
+/// Runs a TLS handshake. `server` and `client` name the certificate that each side presents, and
+/// `name` is the expected server name. If both sides fail, returns the client's error.
 pub(crate) fn run(tls: &Path, server: &str, client: &str, name: &str) -> Result<(), String> {
     let listener = TcpListener::bind("127.0.0.1:0").expect("a free port");
     let address = listener.local_addr().expect("an address");

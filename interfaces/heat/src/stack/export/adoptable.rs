@@ -19,9 +19,11 @@ const CHILD_TYPES: [&str; 9] = [
     "OS::Octavia::PoolMember",
 ];
 
-/// Converts a stack export from Anneal's gRPC API into the format that Heat's adopt request
-/// expects. Anneal accepts that format too. Each nested stack gets the `type` declared in its
-/// parent, after applying any `resource_registry` mapping.
+/// Converts a stack export from Anneal's gRPC API into Heat's format. Both Heat and Anneal can
+/// adopt a stack from the result.
+///
+/// Each nested stack gets the `type` declared in its parent, after applying any `resource_registry`
+/// mapping.
 pub fn to_heat_format(export: &mut Value) {
     let Some(Value::Object(resources)) = export.get_mut("resources").map(Value::take) else {
         return;
@@ -61,7 +63,8 @@ fn translate_id(resource: &mut Value) {
     }
 }
 
-/// Returns the id under which Heat records an object, or `None` if Heat uses the same id.
+/// Converts an object's physical id from Anneal's format to Heat's. Returns `None` if no conversion
+/// is needed.
 fn heat_id(type_name: &str, id: &str) -> Option<String> {
     if type_name == "OS::Nova::KeyPair" {
         return Some(id.split_once('/')?.1.to_owned());
@@ -80,8 +83,8 @@ fn heat_id(type_name: &str, id: &str) -> Option<String> {
 
 /// Exports the signals that a wait condition has received.
 ///
-/// Heat stores these signals on a separate resource, the wait condition's handle. Returns the
-/// handle's name and the metadata to store on it, or `None` if `resource` is not a wait condition.
+/// Heat stores these signals in the metadata of a separate `WaitConditionHandle` resource. Returns
+/// the name and metadata of that resource, or `None` if `resource` is not a wait condition.
 fn handle_metadata(level: &NestingLevel, name: &str, resource: &Value) -> Option<(String, Value)> {
     let keys = match resource["type"].as_str()? {
         "OS::Heat::WaitCondition" => ["handle", "data", "status", "reason"],

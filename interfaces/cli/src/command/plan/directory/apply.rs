@@ -204,8 +204,9 @@ impl<'a> Applier<'a> {
 
     /// Finishes applying a Terraform configuration that needs more than one plan.
     ///
-    /// The plan `applied` left out (deferred) any block that depends on values known only after an
-    /// apply. This method plans and applies again until no deferred block remains.
+    /// A plan defers blocks that depend on values known only after an apply. This method repeats
+    /// plan and apply until no deferred block remains. `applied` is the first plan, which has
+    /// already been applied.
     async fn apply_deferred(
         &self,
         mut request: ConfigurationRequest,
@@ -214,8 +215,8 @@ impl<'a> Applier<'a> {
         if destroys_stack(&request) {
             return Ok(());
         }
-        // `request` is reused for the follow-up plans. Clear the state import and the `--replace`
-        // list, because the first plan has already carried out both.
+        // `request` is reused for the follow-up plans, which must not import the state or replace
+        // the `--replace` resources a second time.
         request.terraform_state = None;
         request.header.replace.clear();
         if let Some(settings) = &mut request.header.configuration {

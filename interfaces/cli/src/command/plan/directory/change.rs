@@ -92,8 +92,9 @@ impl Change {
 
     /// Finds the stack for this directory, and sets `stack_exists`.
     ///
-    /// A stack records its source directory in a tag. This method adds that tag to the request if
-    /// the stack is new, or if `--tag` would otherwise remove the tag.
+    /// A stack records its source directory in a tag. For a new stack, this method adds that tag to
+    /// `self.request`. The tag is also added if `--tag` was given, because `--tag` replaces all
+    /// existing tags.
     pub(super) async fn select_stack(&mut self, session: &Session) -> Outcome {
         let (name, identity) = (self.request.stack(), &self.identity);
         let stack = match self.is_name_derived {
@@ -117,7 +118,8 @@ impl Change {
     /// Returns a description of a Terraform state or local Anneal state that exists in the
     /// directory but is not used. A new stack would create that state's objects a second time.
     ///
-    /// Returns `None` if the stack already exists, because the stack then replaces that state.
+    /// Returns `None` if the stack already exists, in which case the other state is considered
+    /// obsolete.
     pub(super) fn unused_state(&self) -> Option<&str> {
         self.other_state.as_deref().filter(|_| !self.stack_exists)
     }
