@@ -51,7 +51,8 @@ pub(crate) fn matches_address(pattern: &str, address: &str) -> bool {
     pattern == "*" || (depth(&short) == depth(address) && matches_glob(&short, address))
 }
 
-/// Converts an address to lower case, and removes the default port and a public registry.
+/// Normalizes a provider source address. Converts the address to lower case, removes port 443, and
+/// removes the host name if that is one of `PUBLIC_REGISTRIES`.
 pub(crate) fn short_address(source: &str) -> String {
     let mut address = source.to_lowercase();
     if let Some((host, path)) = address.split_once('/')

@@ -22,7 +22,7 @@ const BUILTIN_PROVIDER: &str = "terraform.io/builtin/terraform";
 /// The rules of a namespace. The default value allows everything.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// The Unix user of the namespace's commands, files and plugins.
+    /// The Unix user that runs the namespace's commands and plugins, and accesses its files.
     pub user: Option<String>,
     pub approval: Approval,
     /// If set, only engines whose [`POOL_LABEL`] label has this value run the namespace's actions.
@@ -39,7 +39,8 @@ pub struct Policy {
 }
 
 impl Policy {
-    /// The name of a namespace's only record of the kind [`RecordKind::Policy`].
+    /// The name under which a namespace's policy is stored. A namespace has at most one
+    /// [`RecordKind::Policy`] record.
     pub const RECORD_NAME: &'static str = "policy";
 
     /// Returns the policy of `namespace`. Does not allocate if the namespace has no policy.
@@ -60,7 +61,8 @@ impl Policy {
         state.records(RecordKind::Policy, None).next().is_some()
     }
 
-    /// Returns the stored rules and their version. A corrupt record forbids everything.
+    /// Returns the stored rules and their version. If the record is corrupt, returns rules that
+    /// forbid everything.
     pub fn stored(state: &StateMachine, namespace: &str) -> Option<(NamespacePolicy, u64)> {
         let record = state.record(RecordKind::Policy, namespace, Self::RECORD_NAME)?;
         let rules = NamespacePolicy::decode(&*record.value).unwrap_or_else(|_| NamespacePolicy {
@@ -95,7 +97,7 @@ impl Policy {
         !self.namespace.is_empty()
     }
 
-    /// Returns the namespace, or an empty string unless the policy [is set](Self::is_set).
+    /// Returns the namespace's name if a policy [is set](Self::is_set), or else an empty string.
     pub fn namespace(&self) -> &str {
         &self.namespace
     }
@@ -138,7 +140,7 @@ impl Policy {
         Err(self.unlisted(Rule::Providers, "provider", &address))
     }
 
-    /// Checks a kind of provisioner, such as `local-exec`.
+    /// Checks that the policy allows a kind of provisioner, such as `local-exec`.
     pub fn check_provisioner(&self, kind: &str) -> Result<(), Violation> {
         if allows(self.provisioners.as_ref(), |it| matches_glob(it, kind)) {
             return Ok(());
@@ -146,9 +148,10 @@ impl Policy {
         Err(self.unlisted(Rule::Provisioners, "provisioner", kind))
     }
 
-    /// Checks that the policy lets stacks use a member's own files and cloud credentials. Call this
-    /// for access that the allow-lists of types, providers and provisioners do not cover. `subject`
-    /// describes the access, and appears in the error after "forbids".
+    /// Checks that the policy lets stacks use a cluster member's own files and cloud credentials.
+    /// This check is needed wherever the type, provider and provisioner allow-lists do not apply.
+    ///
+    /// `subject` describes the access, and appears in the error message after "forbids".
     pub fn check_host_access(&self, subject: &str) -> Result<(), Violation> {
         if self.allows_host_access() {
             return Ok(());

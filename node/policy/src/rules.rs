@@ -12,9 +12,9 @@ const MAX_PATTERNS: usize = 256;
 /// enough for a pattern to spell out any resource type name in use.
 const MAX_NAME_BYTES: usize = 256;
 const PROVISIONERS: [&str; 3] = ["local-exec", "remote-exec", "file"];
-/// The resource types that the `restricted` preset allows. The broad patterns are safe: any
-/// matching type with side effects also needs a provider, and the preset's provider allow-list is
-/// empty.
+/// The resource types that the `restricted` preset allows. These patterns also match types with
+/// side effects, but such types stay blocked: they need a provider, and the preset allows no
+/// providers.
 const RESTRICTED_TYPES: [&str; 3] = ["OS::*", "AWS::*", PROVIDER_TYPES];
 
 /// The validation error for a policy whose rules are invalid.

@@ -12,7 +12,7 @@ use crate::violation::Violation;
 pub struct Usage {
     /// The number of stacks, including stacks that are being deleted.
     pub stacks: u64,
-    /// The resources that the newest revisions declare.
+    /// Total number of resources, counted in the latest revision of each stack.
     pub resources: u64,
     pub running_actions: u64,
 }

@@ -47,15 +47,15 @@ impl Violation {
     /// The code of errors and template problems that report a violation.
     pub const CODE: &'static str = "policy_violation";
 
-    /// Appends "which resource NAME uses" to the violation's subject.
+    /// Extends the error message to name the resource that uses the forbidden item.
     #[must_use]
     pub fn in_resource(self, name: &str) -> Self {
         let subject = format!("{}, which resource {name} uses", self.subject);
         Self { subject, ..self }
     }
 
-    /// Appends "which the existing resource NAME needs" to the violation's subject. Used when an
-    /// existing object depends on the forbidden item, even for its deletion.
+    /// Extends the error message to name an existing resource that needs the forbidden item. For
+    /// example, an object cannot even be deleted without its provider.
     #[must_use]
     pub fn in_object(self, name: &str) -> Self {
         let subject = format!("{}, which the existing resource {name} needs", self.subject);

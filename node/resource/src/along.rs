@@ -12,19 +12,20 @@ use anneal_statemachine::{
 #[derive(Default)]
 pub struct ReplacementCascade {
     pub instances: Vec<InstanceId>,
-    /// The name of the first affected dependent whose replacement must be created before its old
-    /// object is deleted (`create_first`), if any.
+    /// The name of the first affected dependent that uses the `create_first` replacement policy, if
+    /// any.
     pub create_first: Option<Text>,
-    /// Whether the replaced object explicitly sets `delete_first`, overriding the default of its
-    /// type.
+    /// Whether the resource being replaced explicitly sets `delete_first`, overriding the default
+    /// of its type.
     pub forces_delete_first: bool,
 }
 
-/// Returns whether replacing instance `id` may force its dependents to be replaced too. This is the
-/// case for a Terraform object that is deleted before its replacement is created and that has
+/// Returns whether replacing instance `id` may force its dependents to be replaced too. The
+/// instance must be a Terraform object, be deleted before its replacement is created, and have
 /// Terraform dependents.
 ///
-/// Other types are excluded, because their providers do not predict the values of a replacement.
+/// Planning the dependents requires the predicted attributes of the replacement, and only Terraform
+/// providers supply those.
 pub fn may_cascade(state: &StateMachine, id: InstanceId, may_share_name: bool) -> bool {
     let Some(instance) = state.instance(id) else {
         return false;

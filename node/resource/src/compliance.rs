@@ -1,8 +1,9 @@
 //! Checks definitions and stacks against the allow-lists of a namespace's policy.
 //!
 //! A stack with a forbidden resource is *frozen*: no provider is called for any of its resources.
-//! Stopping only the forbidden resource would not suffice, because a call for one resource can read
-//! a data source or plan a dependent, and a replacement could stop between its delete and its create.
+//! Blocking only the forbidden resource would not suffice. An action on an allowed resource can
+//! invoke other providers, to read a data source or to plan a dependent's change. A replacement
+//! could also get stuck between its delete and its create.
 
 use std::collections::{HashMap, HashSet};
 use std::io;
@@ -46,8 +47,9 @@ pub enum ComplianceError {
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum DefinitionUse {
     Declaration,
-    /// The definition of an object that may already exist. Its provisioners are not checked,
-    /// because a forbidden provisioner would otherwise block the very update that removes it.
+    /// The definition stored for an existing, or possibly existing, object. The provisioner
+    /// allow-list does not apply, because a forbidden provisioner would block the very update that
+    /// removes it.
     Object,
 }
 
@@ -80,7 +82,8 @@ impl Compliance<'_> {
         self.scan(stack, DefinitionUse::Object, &parameters, &HashSet::new())
     }
 
-    /// Checks a stack as `difference` would leave the stack. `stack` is `None` for a new stack.
+    /// Checks that a stack would comply with the policy after `difference` is applied. `stack` is
+    /// `None` for a new stack.
     pub fn check_change(
         self,
         stack: Option<StackId>,
@@ -210,8 +213,8 @@ impl Compliance<'_> {
             let source = schema.and_then(|schema| schema.source.as_deref());
             return source.map_or(Ok(()), |source| self.policy.check_provider(source));
         }
-        // Check the plugin that the provider configuration names. An incomplete configuration needs
-        // no check, because no plugin can be started from it.
+        // Check the configured plugin against the provider allow-list. An incomplete configuration
+        // needs no check, because no plugin can be started from it.
         let declared = ProviderConfig::of(body).ok().flatten();
         let config = declared.and_then(|declared| {
             let secrets = declared.secrets(parameters)?;
@@ -327,9 +330,9 @@ struct StackResult {
 pub struct ComplianceCache(Mutex<HashMap<StackId, StackResult>>);
 
 impl ComplianceCache {
-    /// Checks that the namespace's policy allows a provider call. Fails if the policy forbids the
-    /// call's definition or any other resource of the stack, because one violation freezes the
-    /// whole stack.
+    /// Checks that the namespace's policy allows a provider call. A single violation freezes the
+    /// whole stack, so the check covers every resource in the stack as well as the target of the
+    /// call.
     pub fn check_call(
         &self,
         replica: &Replica,

@@ -1,9 +1,9 @@
 //! Evaluates provider configurations that take values from other resources or data sources.
 //!
 //! Evaluation has two steps. [`ConfigSources::prepare`] evaluates a configuration against the
-//! replica without blocking. [`PreparedConfig::resolve`] then computes the secrets. It reads the
-//! data sources that supply them again, because a stored result, such as a token, may have expired.
-//! Neither step writes to the log.
+//! replica without blocking. [`PreparedConfig::resolve`] then evaluates the secret settings. If a
+//! secret comes from a data source, that data source is read again, because a stored token may have
+//! expired. Neither step writes to the log.
 
 mod location;
 mod lookup;
@@ -76,12 +76,12 @@ pub struct ConfigSources<'a> {
     pub evaluator: &'a dyn Evaluator,
     pub stack: StackId,
     pub parameters: &'a ParameterValues,
-    /// The instance whose existing object the provider call acts on, if any.
+    /// The existing instance that the provider call acts on, if any.
     ///
-    /// The call must reach the place where that object lives. For example, an object in a replaced
-    /// Kubernetes cluster is still in the old cluster. References therefore resolve to the
-    /// dependencies that the object was last applied with, even if they have been replaced. The
-    /// object's [`AppliedLocation`] overrides the referenced values.
+    /// If set, the configuration is evaluated to reach the endpoint where the object lives. For
+    /// example, after a Kubernetes cluster is replaced, an existing pod is still in the old
+    /// cluster. A reference to the cluster therefore resolves to the old instance. Settings
+    /// recorded in the object's [`AppliedLocation`] take precedence over evaluated values.
     pub applied_to: Option<InstanceId>,
     pub new_values: Option<&'a dyn NewValues>,
 }
@@ -111,8 +111,8 @@ impl PublicConfig {
 
     /// Returns whether the two provider configurations are known to point to different locations.
     ///
-    /// Unknown settings are ignored. So are settings that are constant in both configurations,
-    /// because the provider itself compares those.
+    /// A setting is compared only if both values are known and at least one comes from an
+    /// expression. The provider itself detects a change between two literal values.
     pub fn contradicts(&self, other: &Self) -> bool {
         LOCATION_POINTERS.iter().any(|pointer| {
             let both = [self, other];
@@ -150,8 +150,8 @@ impl ConfigSources<'_> {
         self.public_with(declared, &lookup, &self.applied_location()?)
     }
 
-    /// Evaluates a provider configuration with the stored values of the resources that it
-    /// references. `PreparedConfig::resolve` then computes its secrets.
+    /// Evaluates a provider configuration, using the stored values of the resources that it
+    /// references. Secret settings are left for `PreparedConfig::resolve` to evaluate.
     ///
     /// # Errors
     ///
@@ -200,8 +200,9 @@ impl ConfigSources<'_> {
     /// Evaluates the non-secret settings of `declared`, and prepares the secret settings for later
     /// evaluation.
     ///
-    /// A referenced resource can have several instances during a replacement. `dependents` picks
-    /// among them: the first entry that depends on the resource determines the instance.
+    /// `dependents` lists the objects that need this configuration. If a referenced resource is
+    /// being replaced, the reference resolves to the instance, old or new, that those objects
+    /// depend on. Earlier entries take precedence.
     fn prepare_for(
         &self,
         declared: &ProviderConfig,
@@ -248,9 +249,9 @@ impl ConfigSources<'_> {
     /// Prepares a fresh read of a data source that supplies a provider's secret, such as an access
     /// token.
     ///
-    /// `dependents` are the objects that need the secret. The data source's references resolve to
-    /// the instances that those objects use. For example, an object in a replaced Kubernetes
-    /// cluster gets a token for the old cluster.
+    /// `dependents` lists the objects that need the secret. For example, a pod in a replaced
+    /// Kubernetes cluster needs a token for the old cluster. The data source's reference to the
+    /// cluster then resolves to the old instance.
     fn prepare_read(
         &self,
         resource: String,

@@ -30,8 +30,11 @@ pub struct ResolvedConfig {
 
 impl ResolvedConfig {
     /// Resolves the provider configuration in a definition body, using the stack's parameter
-    /// values. Returns `None` if the secrets are missing, which can happen after a newer revision
-    /// moves them, or if the configuration is [computed](crate::computed).
+    /// values.
+    ///
+    /// Returns `None` if the configuration is [computed](crate::computed), or if its secrets are
+    /// not found in the parameters. The latter can happen once a newer revision has changed the
+    /// parameters.
     ///
     /// # Errors
     ///
@@ -51,8 +54,8 @@ impl ResolvedConfig {
         ))
     }
 
-    /// Builds the configuration for `source` from the stack's delegated credentials. Used when no
-    /// definition provides a configuration.
+    /// Builds a provider configuration from the stack's delegated credentials, if those are for the
+    /// provider `source`. Used when no definition provides a configuration.
     pub fn from_delegation(source: &str, parameters: &ParameterValues) -> Option<Self> {
         let config =
             Delegated::from_parameters(parameters).filter(|rights| rights.source == source)?;

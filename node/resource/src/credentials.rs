@@ -10,18 +10,19 @@ use anneal_statemachine::{
     record::{Record, RecordKey, RecordKind, RecordWrite},
 };
 
-/// The name of an empty record that tracks when a secret was last rotated or deleted. Each such
-/// change rewrites the record. Older logs may contain the previous secret, which is no longer
-/// stored and so cannot be masked.
+/// Name of an empty marker record that is rewritten whenever a secret is rotated or deleted.
+///
+/// The record's metadata shows which logs predate that change. Such logs may contain the previous
+/// secret, which is no longer stored and so cannot be masked.
 pub const ROTATION_MARKER: &str = "$rotation";
-/// Name of an empty marker record. The record is rewritten whenever a policy changes the OS user or
-/// the environment of the namespace's processes, and so dates the last such change.
+/// Name of an empty marker record that is rewritten whenever a policy changes the OS user or the
+/// environment of the namespace's processes. The record's metadata shows when that last happened.
 ///
 /// The policy's own record cannot serve this purpose, because it can be deleted.
 pub const IDENTITY_MARKER: &str = "$identity";
 
-/// Returns a write that stores the empty record named `marker` again, such as `ROTATION_MARKER`.
-/// The record's metadata then shows when the marked event last occurred.
+/// Returns a write that touches a marker record, such as `ROTATION_MARKER`. The record stays empty,
+/// but its metadata shows when it was last written.
 pub fn renew_marker(namespace: &str, marker: &str) -> RecordWrite {
     RecordWrite {
         key: RecordKey {

@@ -30,8 +30,8 @@ pub fn keep_values(paths: &IgnoredPaths, kept: &Values, desired: &mut PartlyEval
         Json::from(desired.properties.clone()),
     );
     desired.unknown.retain(|pointer| {
-        // Values at ignored paths were just copied from `kept`, so they are no longer unknown. A
-        // new list item stays unknown, because `kept` had no value for it.
+        // An ignored path now holds its previous value from `kept`, and so is no longer unknown.
+        // The exception is a newly added list item, which has no previous value.
         let is_new_item = now.pointer(pointer).is_some() && kept.pointer(pointer).is_none();
         is_new_item || !paths.covers_pointer(pointer)
     });
@@ -60,7 +60,8 @@ pub async fn read_drift(
     };
     // The remaining differences may still be caused by ignored values. A provider may report a
     // whole list when one ignored item changed, or report an attribute derived from an ignored
-    // property. So accept the object's current values at the ignored paths, and compare again.
+    // property. So copy the actual values at the ignored paths into the expected state, and compare
+    // again.
     let accept = AcceptRequest {
         type_name: request.type_name,
         prior: request.prior,
@@ -80,8 +81,8 @@ pub async fn read_drift(
     Ok(observed)
 }
 
-/// Removes the differences at the ignored paths, and returns whether any difference remains. A
-/// difference that concerns no property of `schema`, such as a lost ownership tag, always remains.
+/// Removes the differences at the ignored paths, and returns whether any difference remains. Only
+/// properties in `schema` can be ignored, so a lost ownership tag, for example, is always reported.
 pub fn remove_ignored(
     paths: &IgnoredPaths,
     schema: Option<&TypeSchema>,

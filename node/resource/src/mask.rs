@@ -44,8 +44,9 @@ pub fn masked(
             .and_then(|name| schema?.property(name))
             .is_some_and(|property| property.secret);
         let by_value = secrets.is_none_or(|secrets| {
-            // Search the values as well as the paths, because a provider may copy a secret into a
-            // property that the template does not set.
+            // Mask the difference if its path is secret or if either value contains a secret. The
+            // path alone is not enough, because a provider may copy a secret into a property that
+            // the template does not set.
             let mut sides = [&difference.desired, &difference.found].into_iter();
             secrets
                 .at

@@ -12,8 +12,8 @@ const MIN_SUBSTRING_CHARS: usize = 4;
 /// Replacement text for a redacted secret.
 const MASK: &str = "***";
 
-/// Known schemes of the `Authorization` header. The credentials after the scheme are masked
-/// separately, because servers quote them on their own.
+/// Known schemes of the `Authorization` header. For `Bearer abc`, the token `abc` is also masked by
+/// itself, because servers may echo a token without its scheme.
 const AUTHORIZATION_SCHEMES: [&str; 5] = ["ApiKey", "Basic", "Bearer", "OAuth", "Token"];
 
 /// The secrets among a resource's properties.
@@ -26,7 +26,8 @@ pub struct Secrets {
 }
 
 impl Secrets {
-    /// Collects the secrets at the given JSON pointers into `properties`.
+    /// Collects the secret values from `properties`. `pointers` holds the JSON pointer of each
+    /// secret.
     pub fn at(properties: &Values, pointers: &[String]) -> Self {
         let texts = match pointers.is_empty() {
             true => Vec::new(),

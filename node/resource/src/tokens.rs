@@ -49,8 +49,8 @@ impl TokenCache {
         found.await.cloned()
     }
 
-    /// Removes all cached results of `stack`. Call this after a provider call fails, because the
-    /// cached token may have been revoked before its expiry.
+    /// Removes the cached data source results of `stack`. Call this after a provider call fails,
+    /// because a result may hold a token that was revoked before its expiry.
     pub fn discard(&self, stack: StackId) {
         self.entries().retain(|(owner, _), _| *owner != stack);
     }

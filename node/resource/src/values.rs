@@ -70,7 +70,7 @@ impl ChunkValues {
 #[derive(Debug, Default)]
 pub struct ResolvedValues {
     stack_id: String,
-    /// Sorted by reference.
+    /// The resolved values, sorted by their `Reference` key.
     known: Vec<(Reference, KnownValue)>,
     inputs: Vec<Input>,
 }

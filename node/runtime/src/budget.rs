@@ -73,8 +73,9 @@ pub(crate) struct BatchingBucket {
 }
 
 impl BatchingBucket {
-    /// Creates a full bucket. `pause_ms` should be well below a second: the bucket holds only a
-    /// second's worth of tokens, so a longer pause would lower the rate.
+    /// Creates a full bucket. `pause_ms` is how long callers must wait once the tokens run out.
+    /// Keep the pause well below a second: the bucket holds only a second's worth of tokens, so a
+    /// longer pause would lower the rate.
     pub(crate) fn new(per_second: u64, pause_ms: u64) -> Self {
         Self {
             bucket: TokenBucket::new(per_second, 0),

@@ -36,10 +36,10 @@ pub(crate) struct DefinitionBuilder<'a> {
     registry: &'a Registry,
     /// Name of the submitted document, used in diagnostics.
     source: &'a str,
-    /// Whether the submitter is a Keystone user, who may not use types that act with the members'
-    /// privileges.
+    /// Whether the submitter is a Keystone user. Such users may not use resource types that run
+    /// with the cluster's own privileges.
     pub(super) is_delegated: bool,
-    /// Whether a plan has already had the providers validate the properties.
+    /// Whether the providers already validated the properties during planning.
     pub(crate) is_validated: bool,
     /// The results for definitions that have already passed validation, by digest. Saves repeated
     /// work, because large stacks contain many identical definitions.
@@ -242,8 +242,8 @@ impl<'a> DefinitionBuilder<'a> {
     }
 }
 
-/// Length of the path to a resource's declaration in a template, `resources.NAME`. If a lookup
-/// cannot follow this many steps, the resource is declared in another document.
+/// Number of segments in the template path `resources.NAME`. If a lookup matches fewer segments,
+/// the resource is declared in another document.
 pub(super) const RESOURCE_PATH_DEPTH: usize = 2;
 
 pub(super) fn document_path((resource, path): &(String, PropertyPath)) -> Vec<template::Step<'_>> {
@@ -265,11 +265,12 @@ fn into_shared(texts: Vec<String>) -> Vec<std::sync::Arc<str>> {
     texts.into_iter().map(Into::into).collect()
 }
 
-/// Removes the settings that a cluster at feature `level` does not store, so that an unchanged
-/// template still equals the stored stack.
+/// Removes the resource settings that a cluster at feature `level` does not store. Otherwise,
+/// resubmitting the same template would look like a change.
 ///
 /// # Errors
-/// Returns an error if the template itself specifies such a setting.
+///
+/// Returns an error if the template specifies such a setting explicitly.
 pub(super) fn restrict_to_level(
     level: u32,
     resources: &mut [SetResource],
@@ -307,8 +308,8 @@ fn has_computed_provider(definition: &Definition) -> bool {
     is_hosted(&definition.type_name) && matches!(config(), Ok(Some(it)) if it.computed().is_some())
 }
 
-/// Restricts a software deployment to the actions that a cluster below
-/// [`Feature::LifecycleDeployments`] can run.
+/// Restricts a software deployment to the actions that a cluster can run without
+/// [`Feature::LifecycleDeployments`].
 fn restrict_deployment(name: &str, definition: &mut Definition) -> Result<(), SubmitError> {
     let kind = definition.type_name.strip_prefix("OS::Heat::");
     if !kind.is_some_and(|kind| kind.contains("Deployment")) {

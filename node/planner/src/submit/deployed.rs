@@ -23,12 +23,12 @@ pub(super) struct DeployedStack<'a> {
     header: &'a v1::SubmitHeader,
     /// `None` if the stack does not exist yet.
     now: Option<&'a CurrentStack>,
-    /// The groups of the currently deployed revision, computed on first use by recompiling that
+    /// The resource groups of the deployed revision, computed on first use by recompiling that
     /// revision.
     ///
-    /// Stored state alone cannot identify the members, because their `OS::stack_id` outputs may be
-    /// missing. Such an output is stored only for a fully created member, and only if another
-    /// resource references it.
+    /// Recompiling is necessary to identify the group members. Stored state is not enough: a
+    /// member's `OS::stack_id` output is stored only if the member is fully created and another
+    /// resource references the output.
     groups: OnceCell<Result<Option<NestedTemplateView>, SubmitError>>,
     /// The result of [`DeployedGroups::uses_heat_form`], computed on first use.
     uses_heat_form: OnceCell<bool>,
@@ -80,8 +80,8 @@ impl<'a> DeployedStack<'a> {
         groups.as_ref().ok()?.as_ref()
     }
 
-    /// Returns whether the stack's nested templates and groups use the Heat-compatible form. They
-    /// do if the first of them was added through the Heat API.
+    /// Returns whether the stack follows Heat's conventions for naming and structuring groups. This
+    /// is the case if the stack's first group or nested template was added through the Heat API.
     fn has_heat_form(&self, now: &CurrentStack) -> bool {
         match stored_parameters(self.stored, now) {
             Ok(values) => values.get(NESTED).is_some_and(|it| it.value == HEAT_FORM),
@@ -125,8 +125,8 @@ impl DeployedGroups for DeployedStack<'_> {
             .iter()
             .map(|member| (format!("{group}/{member}"), member));
         let mut references = MemberReferences::default();
-        // Several group members can have the same reference value. As in Heat, the first member
-        // wins.
+        // Several group members can have the same id. As in Heat, the id then refers to the first
+        // of those members.
         for (reference, member) in shown.chain(stored_ids).chain(paths) {
             let entry = references.members.entry(reference);
             entry.or_insert_with(|| member.clone());
@@ -148,8 +148,8 @@ impl DeployedGroups for DeployedStack<'_> {
 
     fn uses_heat_form(&self) -> bool {
         let is_requested = || match (self.header.verb(), self.now) {
-            // A request without a verb is an internal recompilation, so no client has set
-            // `heat_groups`. Use the setting stored with the stack instead.
+            // `Verb::Unspecified` means that the cluster itself is recompiling the stack, so no
+            // client has set `heat_groups`. Use the setting stored with the stack instead.
             (v1::Verb::Unspecified, Some(now)) => self.has_heat_form(now),
             _ => self.header.heat_groups,
         };

@@ -33,8 +33,8 @@ pub(crate) struct StackDeclaration {
     pub(crate) deferred: Vec<String>,
 }
 
-/// Returns whether `name` lies inside a group or template whose contents are not known yet. Such a
-/// resource is kept until they are.
+/// Returns whether the resource `name` is inside a group or nested template whose contents are not
+/// known yet. Such a resource must not be removed in the meantime.
 fn is_inside_deferred(name: &str, deferred: &[String]) -> bool {
     let is_within = |outer: &String| {
         let rest = name.strip_prefix(outer.as_str());
@@ -67,8 +67,8 @@ pub(crate) fn for_existing_stack(
     of_changes(current, declared, remove)
 }
 
-/// Builds the difference from changes that are already known: `declared` lists only the changed
-/// resources, and `remove` names the removed resources.
+/// Builds the `Difference` to apply to `current` when the changes are already known. `declared`
+/// lists only the changed resources, and `remove` names the removed resources.
 pub(crate) fn of_changes(
     current: &CurrentStack,
     declared: StackDeclaration,
@@ -128,8 +128,8 @@ pub(crate) fn is_unchanged(desired: &DesiredRow, set: &SetResource) -> bool {
 
 /// Returns whether a resource's stored policy matches the policy recompiled from the same source.
 ///
-/// Older feature levels stored `create_first` as the default `ByType` (see
-/// `statemachine/src/level.rs`). That mismatch does not count as a change.
+/// A stored `ByType` matches a declared `CreateFirst`, because older feature levels replaced
+/// `CreateFirst` with that default (see `statemachine/src/level.rs`).
 fn is_same_policy(stored: Option<&Policy>, declared: &Policy) -> bool {
     let mut stored = stored.cloned().unwrap_or_default();
     let (old, new) = (stored.replacement, declared.replacement);

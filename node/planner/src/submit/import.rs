@@ -1,5 +1,5 @@
-//! Builds the imports of a change, which let resources adopt existing objects instead of creating
-//! new ones.
+//! Builds imports. An import lets a resource adopt an existing object instead of creating a new
+//! object.
 
 use std::collections::{HashMap, HashSet};
 
@@ -76,10 +76,10 @@ pub(super) fn rollback_disabled(objects: &str) -> v1::Problem {
     }
 }
 
-/// Marks resources to adopt matching objects that a lost cluster left behind.
+/// Lets the declared resources adopt objects left over from a cluster whose state was lost.
 ///
-/// Only declared resources without an object are marked. If a resource's object may already exist,
-/// a probe or an operator must resolve that instead.
+/// Applies only to resources that are known to have no object. If this cluster may already have
+/// created a resource's object, a probe or an operator must determine whether that object exists.
 pub(super) fn adopt_leftovers(
     stored: &dyn StackReader,
     current: Option<&CurrentStack>,
@@ -113,7 +113,8 @@ pub(super) fn adopt_leftovers(
         }));
 }
 
-/// Returns `false` if the imported resource is declared with a type that has no external object.
+/// Returns whether the resource that `import` targets has a type that manages an external object.
+/// Returns `true` if the type is unknown.
 pub(super) fn has_object(import: &Import, declared: &StackDeclaration) -> bool {
     let mut resources = declared.resources.iter();
     let set = resources.find(|set| set.name == import.resource);
@@ -121,8 +122,8 @@ pub(super) fn has_object(import: &Import, declared: &StackDeclaration) -> bool {
     definition.is_none_or(|definition| !definition.traits.derived_id)
 }
 
-/// Drops the imports of exported resources that the template no longer declares, and returns a
-/// warning for each. The objects are left untouched.
+/// Drops each import whose target resource is no longer in the template, and returns a warning for
+/// each. The objects are left untouched.
 pub(super) fn drop_undeclared(
     imports: &mut Vec<Import>,
     declared: &StackDeclaration,
@@ -166,10 +167,11 @@ pub(super) fn attach_provider_state(
     }
 }
 
-/// Makes the physical ids of imports unique. Distinct objects can have the same id; they are told
-/// apart by their exported provider state, and get a suffix. An object that another resource
-/// already owns gets no suffix, so that the state machine detects the duplicate and rejects the
-/// import.
+/// Adds a suffix to an import's physical id if a different object has the same id. Objects are told
+/// apart by their provider state.
+///
+/// If another resource already owns the very same object, the id stays unchanged, so that the state
+/// machine rejects the import as a duplicate.
 ///
 /// # Errors
 ///
@@ -183,8 +185,8 @@ pub(crate) fn disambiguate_ids(
     let definitions = declared.resources.iter();
     let definitions = definitions.filter_map(|set| Some((&set.name, set.definition.as_ref()?)));
     let definitions: HashMap<&Text, &Definition> = definitions.collect();
-    // Groups the imports by `(type, realm, physical id)`, where a realm is a location such as a
-    // region. Each group maps provider state to resource name.
+    // Maps `(type, realm, physical id)`, and then the object's provider state, to the name of the
+    // importing resource. A realm is a location such as a region.
     let mut all: HashMap<(&Text, u32, Text), HashMap<Bytes, Text>> = HashMap::new();
     let mut known = Vec::new();
     for (index, Import { resource, object }) in imports.iter().enumerate() {
@@ -226,8 +228,8 @@ pub(crate) fn disambiguate_ids(
     Ok(())
 }
 
-/// Builds imports for exported resources that have stored data but no external object. Each import
-/// restores the resource's data. The id from `imports` is restored too, unless another resource
+/// Builds imports that restore the data of exported resources that have no external object. Each
+/// resource also keeps the physical id listed in the `imports` argument, unless another resource
 /// already uses that id.
 pub(super) fn data_only_imports(
     registry: &Registry,

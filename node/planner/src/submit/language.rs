@@ -9,7 +9,7 @@ use super::{
     reader::{CurrentStack, StackReader, each_desired},
 };
 
-/// Returns whether a Terraform configuration declares the stack.
+/// Returns whether the stack's source is a Terraform configuration instead of a template.
 pub(crate) fn is_configuration(
     stored: &dyn StackReader,
     current: &CurrentStack,
@@ -40,7 +40,8 @@ pub fn require_template(
     }
 }
 
-/// Rejects deleting a configuration's stack without a plan if a resource has `prevent_destroy`.
+/// Rejects the deletion of a Terraform stack if any resource has `prevent_destroy`. Used for
+/// deletions that skip planning.
 pub(crate) fn check_prevent_destroy(
     stored: &dyn StackReader,
     (namespace, name): (&str, &str),

@@ -20,8 +20,9 @@ use super::{
     scaling::{Activity, MemberChange},
 };
 
-/// Maximum number of events to read when searching for the end of a change. Without a limit, each
-/// signal to a stack that never converges would read the whole history.
+/// Maximum number of events to read when determining when a group finished changing. The search
+/// runs for every scaling signal, and would otherwise read the whole history of a stack that never
+/// converges.
 const MAX_SCANNED_EVENTS: usize = 20_000;
 
 /// Returns the member of `group` that is or contains `resource`. The group's internal resources,
@@ -111,8 +112,8 @@ fn resource_health(state: &StateMachine, stack: StackId, name: &str) -> MemberHe
     }
 }
 
-/// The [`Activity`] of a stack's groups. Derived only from replicated state and events, so that
-/// every leader makes the same decision about a signal.
+/// Implements [`Activity`] for a stack. Reads only replicated state and events, so that all leaders
+/// agree on whether to accept a scaling signal.
 pub(crate) struct StackActivity<'a> {
     pub(crate) replica: &'a Replica,
     pub(crate) stack: StackId,
@@ -153,12 +154,12 @@ impl Activity for StackActivity<'_> {
         has_work && self.replica.read(can_move) == Some(true)
     }
 
-    /// Returns a cutoff time: scaling signals from before this time are ignored. The cutoff is the
-    /// time of the latest user update or of the oldest retained event, whichever is later.
+    /// Returns the time before which scaling signals are too old to accept. This is the time of the
+    /// latest user update or of the oldest retained event, whichever is later.
     ///
-    /// Ignored signals are evaluated again after every event. By then, the reason for ignoring a
-    /// signal may be gone, because an update renamed the group or policy, or because old events
-    /// expired. The cutoff keeps such a signal from taking effect late.
+    /// An ignored signal is not discarded, but is checked again after every event. Without an age
+    /// limit, the signal could be accepted much later, after an update renames the group or policy,
+    /// or after old events expire.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError> {
         let oldest = self
             .replica
@@ -192,9 +193,9 @@ impl Activity for StackActivity<'_> {
                 None => updated_ms.saturating_add(cooldown_ms),
             });
         }
-        // The cooldown's exact end is unknown, because the update's events were not found. Assume
-        // that the cooldown lasted at least until the oldest scanned event. A signal that was
-        // ignored before then must not take effect now.
+        // The scan reached its limit before finding the update, so the end of the cooldown is
+        // unknown. Extend the cooldown to at least the oldest scanned event. Too early an estimate
+        // could accept a signal that was previously ignored.
         Ok(oldest_ms.max(updated_ms.saturating_add(cooldown_ms)))
     }
 

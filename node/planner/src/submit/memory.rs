@@ -41,8 +41,8 @@ const MAX_HEADROOM_BYTES: u64 = 256 << 20;
 /// that is set aside for other work (see [`MAX_HEADROOM_BYTES`]), so they never wait for a large
 /// submission to release memory.
 const SMALL_BYTES: u64 = 2 << 20;
-/// Maximum memory that all small submissions of a namespace together may take from the headroom
-/// (the memory set aside for other work), in bytes.
+/// Maximum total memory of a namespace's small submissions, in bytes. This memory comes out of the
+/// headroom, which is otherwise kept free for other work.
 const SMALL_TOTAL_BYTES: u64 = 32 << 20;
 /// Memory needed to process a document, as a multiple of its size. Covers the source, its syntax
 /// tree and the compiled definitions, which are held until the change is in the log.
@@ -66,7 +66,8 @@ struct Shared {
 struct ClaimTable {
     next_id: u64,
     claims: BTreeMap<u64, Reservation>,
-    /// The namespace of each claim that has one.
+    /// The namespace of each submission, by claim id. Submissions without a namespace have no
+    /// entry.
     namespaces: BTreeMap<u64, String>,
     released_at: Option<Instant>,
 }
@@ -76,7 +77,7 @@ struct ClaimTable {
 struct Reservation {
     /// Bytes known to be in use.
     used: u64,
-    /// Expected peak usage, including `used`.
+    /// Expected peak memory usage, including `used`.
     expected: u64,
     /// Whether the submission has started compiling. Until then, `expected` equals `used`.
     is_working: bool,
@@ -139,7 +140,7 @@ impl ClaimTable {
         (needed > available).then_some(Admission::Never { needed, available })
     }
 
-    /// Decides whether submission `id` may reserve `wanted` for its compilation.
+    /// Decides whether submission `id` may reserve the memory in `wanted` for its compilation.
     fn admit(
         &self,
         id: u64,
@@ -180,10 +181,12 @@ impl ClaimTable {
         if let Some(never) = self.check_never_fits(id, working.saturating_sub(received), free) {
             return never;
         }
-        // Keep a single namespace from filling memory with uploads. Its uploads and queued
-        // submissions may total only as many bytes as could be compiled at once. Compiling needs
-        // `WORKING_FACTOR` times the upload size, so most memory stays free for other namespaces.
-        // Only older submissions count against this upload, which gives them priority.
+        // Keep a single namespace from filling memory with uploads. Admit this upload only if there
+        // is enough memory to compile it together with the namespace's waiting submissions.
+        // Compiling needs `WORKING_FACTOR` times the upload size, so the uploads themselves leave
+        // most memory free.
+        //
+        // Count only older submissions, so that a newer upload never blocks an older upload.
         let older = self.same_namespace(id);
         let older = older.filter(|(other, share)| *other < id && !share.is_working);
         let older: u64 = older.map(|(_, share)| share.used).sum();
@@ -269,7 +272,7 @@ pub struct Claim(Option<Arc<ClaimState>>);
 struct ClaimState {
     shared: Arc<Shared>,
     id: u64,
-    /// The reason why the submission's most recent failed memory request was denied, if any.
+    /// The error from the submission's most recently denied memory request, if any.
     denial: Mutex<Option<SubmitError>>,
     /// The limits on evaluation steps and memory, shared by all work on this submission.
     budget: OnceLock<Budget>,
@@ -435,8 +438,8 @@ impl Claim {
     /// Returns a handle that the compiler calls to add memory to this reservation. Each call blocks
     /// until the memory is available.
     pub(crate) fn allowance(&self) -> Allowance {
-        // The claim's state will own this allowance through its `budget`. Use a weak reference to
-        // the state to avoid a reference cycle.
+        // Capture a weak reference to avoid a cycle: the returned `Allowance` is stored in
+        // `ClaimState::budget`.
         let Some(state) = self.0.as_ref().map(Arc::downgrade) else {
             return Allowance::default();
         };
@@ -535,9 +538,10 @@ impl ClaimState {
         })
     }
 
-    /// Reserves `wanted` if enough memory is available, and returns the decision. The flag is false
-    /// if a submission released memory so recently that the system may not report that memory as
-    /// free yet.
+    /// Reserves `wanted` if enough memory is available.
+    ///
+    /// Returns the decision, and whether the system's free-memory figure is reliable. The figure
+    /// can lag briefly after a submission releases memory.
     fn try_grant(&self, wanted: Reservation) -> (Admission, bool) {
         let mut table = self.shared.table();
         let admission = table.admit(self.id, wanted, &self.shared.machine);

@@ -1,5 +1,5 @@
 //! Handles submissions that update a nested stack directly. The request's `nested_update` is stored
-//! in the root stack's hidden parameters, from which the compiler applies it.
+//! in the root stack's hidden parameters. The compiler then reads and applies the update.
 
 use anneal_definition::ParameterValues;
 use anneal_definition::nested::{clear_overrides, store_override};

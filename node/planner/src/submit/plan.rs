@@ -50,9 +50,10 @@ pub fn plan_id(namespace: &str, name: &str, prepared: &PreparedChange) -> String
     truncated_hex(&hasher)
 }
 
-/// Mixes the planned actions in `resources` into `plan_id`. Two plans of the same template and
-/// stack can have different actions, for example because of drift. `found` holds digests of the
-/// values that were read to plan those actions.
+/// Returns a plan id that hashes `plan_id` together with the planned actions in `resources`. Two
+/// plans of the same template and stack can have different actions, for example because of drift.
+///
+/// `found` holds digests of the values that were read during planning.
 pub fn with_effects(
     plan_id: String,
     resources: &[v1::PreviewResource],
@@ -74,8 +75,11 @@ pub fn with_effects(
     truncated_hex(&hasher)
 }
 
-/// Mixes the instances that the plan approves or replaces into `plan_id`. Whether the stack itself
-/// is deleted is mixed in too, so that deleting a stack and merely emptying it get different ids.
+/// Returns a plan id that hashes `plan_id` together with the ids of the instances to destroy,
+/// repair or replace.
+///
+/// The hash also covers whether the stack itself is deleted, so that deleting a stack and merely
+/// emptying it get different ids.
 pub(crate) fn with_consent(
     plan_id: String,
     verb: v1::Verb,

@@ -380,8 +380,8 @@ impl Compiler {
             return Err(error::update_timeout_error(given.template.name));
         }
         if level < Feature::StackOperations.since() {
-            // Do not store the original CloudFormation source at this feature level. Members that
-            // run the first release cannot decode a stored template that has the `written` field.
+            // Drop the original CloudFormation source. The cluster may still have members that run
+            // the first release, which cannot decode a stored template with the `written` field.
             compiled.head.written.clear();
         }
         let values = &mut compiled.parameters;
@@ -438,8 +438,8 @@ struct TemplateSource<'a> {
     files: &'a Files,
     /// The resource state from a stack export. Set only if the submission adopts an exported stack.
     exported: Option<&'a Exported>,
-    /// Set if this compilation indexes the template, so that later submissions can be compiled
-    /// incrementally. If set, `template` may lack the resources that have not changed.
+    /// State for incremental compilation, if enabled. In that case, `template` may omit unchanged
+    /// resources, and the compilation builds an index for the next submission to use.
     resubmission: Option<&'a Resubmission<'a>>,
 }
 
@@ -448,8 +448,8 @@ struct CompileExtras {
     custom_checks: Vec<CustomCheck>,
     parameters: ParameterValues,
     moved: Moved,
-    /// The names of the removed resources. Set only after an incremental compilation, where a
-    /// resource that is missing from the declaration may just be unchanged.
+    /// The names of the removed resources. Set only by an incremental compilation: its output omits
+    /// unchanged resources, so absence does not imply removal.
     removed: Option<Vec<String>>,
     index: Option<Arc<dyn CompileIndex>>,
     warnings: Vec<v1::Problem>,

@@ -69,7 +69,8 @@ pub trait StackReader: Send + Sync {
     /// Returns the desired state of `resource`, or `None` if the resource is not declared.
     fn desired(&self, stack: StackId, resource: &str) -> Option<DesiredRow>;
 
-    /// Returns the desired resources among the next `PAGE` names after `after`.
+    /// Returns one page of the stack's desired resources. Scans up to `PAGE` names, using `after`
+    /// as an exclusive cursor.
     fn desired_after(&self, stack: StackId, after: Option<&Text>) -> DesiredPage;
 
     /// Returns the sorted names of the resources that depend directly on `resource`.

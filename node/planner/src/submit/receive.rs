@@ -50,7 +50,7 @@ pub struct SubmittedFile {
 pub struct ReceivedSubmission {
     /// The request's verb, target stack and options.
     pub header: v1::SubmitHeader,
-    /// The template, the patch document, or the plan record of a Terraform configuration.
+    /// The main document: a template, a patch, or a saved plan of a Terraform configuration.
     pub document: SubmittedFile,
     /// Environments in order of increasing precedence.
     pub environments: Vec<SubmittedFile>,
@@ -60,7 +60,7 @@ pub struct ReceivedSubmission {
     pub memory: Claim,
     /// Whether the document came from an exported stack, whose objects are adopted.
     pub is_export: bool,
-    /// State of the exported stack, or the state file that a Terraform configuration imports.
+    /// Existing state to import, from either an exported stack or a Terraform state file.
     pub exported: ExportedState,
 }
 
@@ -111,12 +111,13 @@ pub fn namespace(given: &str) -> Result<&str, SubmitError> {
 /// Author prefix of the revisions that the cluster creates automatically.
 const BY_CLUSTER: &str = "anneal (";
 
-/// Returns the author for an automatic revision, which includes the reason.
+/// Returns the author string for a revision that the cluster creates automatically. The string
+/// embeds `reason`.
 pub(crate) fn cluster_author(reason: &str) -> anneal_statemachine::id::Text {
     format!("{BY_CLUSTER}{reason})").into()
 }
 
-/// Returns whether the author `by` denotes an automatic revision.
+/// Returns whether the revision author `by` is the cluster itself instead of a user.
 pub fn is_by_cluster(by: &str) -> bool {
     by.starts_with(BY_CLUSTER)
 }
@@ -213,8 +214,8 @@ pub struct SubmissionReceiver {
     header: Option<v1::SubmitHeader>,
     files: Vec<PartialFile>,
     bytes: usize,
-    /// Upper bound on the number of JSON values received so far, if the upload is an exported
-    /// stack.
+    /// Number of JSON values in the data received so far, possibly overestimated. Counted only if
+    /// the upload is an exported stack.
     export_values: usize,
     is_complete: bool,
 }

@@ -52,8 +52,8 @@ pub(crate) fn detect_renames(
             continue;
         };
         let definition_row = stored.definition(digest)?;
-        // Detect an undone rename. If this resource was renamed from A, and A is now declared
-        // again, rename it back so that the object is kept.
+        // Detect an undone rename. If A was renamed to B, and the template now declares A instead
+        // of B, move B back to A so that the object is kept.
         let before = desired.policy.as_ref().and_then(|it| it.moved_from.clone());
         let before = before.filter(|before| {
             types.get(before) == Some(&definition_row.type_name) && !moves.contains_key(before)
@@ -88,8 +88,8 @@ pub(crate) fn detect_renames(
     Ok(())
 }
 
-/// Rejects the rename of a group or template whose contents are not known yet. Its existing
-/// resources would have no new names to move to, and would be deleted.
+/// Rejects the rename of a group or nested template whose contents are not known yet. The resources
+/// inside are not yet declared under the new name, so they would be deleted instead of moved.
 pub(super) fn check_deferred(
     stored: &dyn StackReader,
     current: &CurrentStack,
@@ -132,9 +132,10 @@ fn new_types(
     declared.collect()
 }
 
-/// Returns the applicable `moved` entries as a map from new name to old name. Entries whose old
-/// name no longer exists are ignored, because templates keep them for stacks that have not been
-/// updated yet.
+/// Returns the applicable `moved` entries as a map from new name to old name.
+///
+/// An entry whose old name no longer exists is ignored. Other stacks that use the same template may
+/// still need that entry.
 fn explicit_moves(
     stored: &dyn StackReader,
     current: &CurrentStack,

@@ -201,9 +201,9 @@ impl StackReader for Replica {
 
 /// Reads the blob or definition for a digest obtained earlier.
 ///
-/// Unreferenced rows are deleted, so a missing row normally means that the stack has changed, which
-/// is returned as an error. Returns `None` if the row is missing although the in-memory state still
-/// references it, which indicates a storage fault.
+/// A missing row normally means that the stack has changed and the row was garbage-collected, which
+/// gives a "stack changed" error. If the in-memory state still references the missing row, storage
+/// is faulty and the result is `Ok(None)`.
 fn content<T>(
     replica: &Replica,
     is_kept: impl FnOnce(&StateMachine) -> bool,
@@ -218,8 +218,8 @@ fn content<T>(
     }
 }
 
-/// Scans the stack's large changes that are committed but only partly applied, and returns the
-/// pending resources that match the predicate `so`.
+/// Returns the names of staged resources for which `so` returns `true`. A large change is applied
+/// in steps after its commit, and its resources stay staged until their step runs.
 ///
 /// A resource that is applied during the scan may be missed. The caller must therefore scan the
 /// stack's stored resources afterwards.

@@ -77,11 +77,11 @@ impl Compiler {
     }
 }
 
-/// Returns the revision that a rollback to `to` actually restores. `to` defaults to the last
-/// revision that converged.
+/// Returns the revision that a rollback actually restores. `to` is the requested revision, and
+/// defaults to the last revision that converged.
 ///
-/// The cluster may follow a user's revision with automatic revisions that fill in groups or nested
-/// templates. The rollback then restores the last of those.
+/// After a user's revision, the cluster may create further revisions to expand groups or nested
+/// templates. The rollback then restores the last of those revisions.
 ///
 /// # Errors
 ///

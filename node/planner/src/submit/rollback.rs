@@ -39,8 +39,8 @@ pub fn rollback_difference(
 pub struct PastDeclaration {
     pub head: Option<Digest>,
     pub parameters: Option<Digest>,
-    /// Earlier state of the resources that have changed since. `None` marks a resource that did not
-    /// exist.
+    /// The resources as of the past revision, limited to those that changed afterwards. `None`
+    /// marks a resource that did not exist yet.
     pub resources: BTreeMap<Text, Option<DesiredRow>>,
 }
 
@@ -71,8 +71,8 @@ fn remove_all(stored: &dyn StackReader, current: &CurrentStack) -> Difference {
     }
 }
 
-/// The values that a rollback restores: everything that has changed since the target revision, as
-/// it was at that revision.
+/// The old values that a rollback restores. Covers everything that changed after the target
+/// revision.
 ///
 /// Stack options are excluded, so that `on_failure: rollback` still applies to the next change.
 struct RollbackTarget {
@@ -222,8 +222,8 @@ pub(crate) fn restore_resource(
     })
 }
 
-/// Reads the blob that a rollback must restore. Returns `None` if the stack keeps its current blob,
-/// because `earlier` is absent or equal to `latest`.
+/// Reads the blob with the digest `earlier`, for a rollback to restore. Returns `None` if `earlier`
+/// is absent or equals the current digest, `latest`.
 fn restore_blob(
     stored: &dyn StackReader,
     latest: Option<Digest>,
@@ -238,12 +238,12 @@ fn restore_blob(
     }
 }
 
-/// Keeps an automatic rollback from being undone by the next recompilation.
+/// Marks the attribute values that made a revision fail as rejected, so that the next recompilation
+/// does not undo the automatic rollback.
 ///
-/// Suppose that a group's size comes from another resource's attribute, and a new value made the
-/// stack fail. After the rollback, the attribute may still have that value, which would be applied
-/// again. This function marks such values as rejected. Resources that depend on them report an
-/// error until the values change.
+/// For example, a group's size may come from another resource's attribute, which can keep its bad
+/// value after the rollback. Resources that depend on a rejected value report an error until the
+/// value changes.
 pub(crate) fn reject_failed_values(
     frontend: &dyn Frontend,
     stored: &dyn StackReader,
@@ -381,9 +381,9 @@ mod tests {
         assert_eq!((difference.set.len(), difference.options), (1, None));
     }
 
-    /// Returns the hidden parameters of a test stack that has a scaling policy, a scaling group,
-    /// and a group whose `count` comes from another resource. `known` is the resolved value of that
-    /// `count`.
+    /// Builds the hidden parameters in which a stack stores its scaling state. `processed` belongs
+    /// to a scaling policy, and `scaled_ms` to a scaling group. `known` is the resolved `count` of
+    /// a second group.
     fn scaled(processed: Option<u64>, scaled_ms: Option<u64>, known: u64) -> ParameterValues {
         let value = |value| ParameterValue {
             value,

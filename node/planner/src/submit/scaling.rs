@@ -1,8 +1,9 @@
 //! Decides which signals to scaling policies take effect, and computes the new group sizes with
 //! Heat's arithmetic. Recompiling the stack is up to the caller.
 //!
-//! An ignored signal creates no revision, so it is evaluated again whenever another signal arrives.
-//! The rules must therefore never accept a signal that they have ignored before.
+//! The decision to ignore a signal is not stored, so the signal is evaluated again whenever another
+//! signal arrives. Every evaluation must reach the same decision, or an old signal would take
+//! effect late.
 
 use std::collections::BTreeMap;
 
@@ -42,9 +43,9 @@ pub(crate) fn policy(
         let resource = state.resource(state.resource_named(current_stack.id, name)?)?;
         let current = resource.current?;
         let is_policy = is_scaling_policy(state.definition(current.row.definition)?.0);
-        // A scaling policy normally handles signals only once its own resource has settled. The
-        // policy depends on its group, so a failed group member would block it indefinitely. If the
-        // stack is stuck, let the policy act anyway, so that the group can still shrink.
+        // A scaling policy normally handles signals only when its own resource is up to date. That
+        // never happens while a group member has failed, because the policy depends on the group.
+        // So let the policy act if the stack cannot progress, so that the group can still shrink.
         let is_blocked = resource.unsettled > 0 && !state.stack(current_stack.id)?.can_progress;
         let can_act = resource.phase == Some(Phase::Settled) || is_blocked;
         (is_policy && can_act).then_some((current.id, current.row.definition))
@@ -107,13 +108,13 @@ pub(crate) trait Activity {
     /// time are ignored.
     fn outdated_before_ms(&self) -> Result<u64, SubmitError>;
 
-    /// Returns the end time of the cooldown that follows a user's latest stack update. The cooldown
-    /// starts when the update of `group` finishes, and lasts `cooldown_ms`. Returns 0 if the update
-    /// of a member failed.
+    /// Returns the time at which `group` may scale again after a user's latest stack update:
+    /// `cooldown_ms` after the group finished changing. Returns 0 if a group member failed to
+    /// update.
     fn update_cooldown_end_ms(&self, group: &str, cooldown_ms: u64) -> Result<u64, SubmitError>;
 
-    /// Searches the stack's events for the last change to a member of `group`. The search starts at
-    /// log index `index`, and ends where the stack next converged. Events of revisions before
+    /// Scans the stack's events forward from log index `index` until the next `Converged` event.
+    /// Returns the last change to a member of `group` in that range. Events of revisions before
     /// `revision` are ignored.
     fn last_change(
         &self,
@@ -125,19 +126,19 @@ pub(crate) trait Activity {
 
 /// The group resizes that result from the accepted scaling signals.
 pub(crate) struct Accepted {
-    /// Names of the policies that received an accepted signal.
+    /// Names of the scaling policies whose signals took effect.
     pub(crate) policies: Vec<Text>,
-    /// The parameter values with the new sizes.
+    /// The stack's parameter values, updated with the new group sizes.
     pub(crate) scaled: ParameterValues,
-    /// The stack's parameter values to store if the resize is rejected. The groups keep their old
-    /// sizes, but the signals are marked as processed.
+    /// Stored instead of `scaled` if the resize is rejected. These values keep the old group sizes,
+    /// but still record that the signals were processed.
     pub(crate) processed: ParameterValues,
 }
 
 type Signal<'p> = (&'p Policy, &'p SignalRow);
 
-/// Applies the unprocessed signals of `policies`, for the revision `revision`. Returns `None` if no
-/// signal is accepted.
+/// Evaluates the unprocessed signals sent to `policies`, and computes the group sizes for the new
+/// `revision`. Returns `None` if no signal is accepted.
 pub(crate) fn accept(
     policies: &[Policy],
     values: &ParameterValues,

@@ -16,8 +16,8 @@ pub enum SourceSelector<'a> {
     /// Selects a stack by id, by `NAMESPACE/NAME`, or by a plain name in the namespace of the stack
     /// being compiled.
     Reference(&'a str),
-    /// Selects the stack whose Terraform configuration declares this backend. The stack takes the
-    /// place of the backend's state file.
+    /// Selects a stack by the `backend` in its Terraform configuration. Outputs are read from that
+    /// stack instead of from the backend's state file.
     Backend(&'a str),
 }
 
@@ -75,9 +75,8 @@ impl<'a> Sources<'a> {
         }
     }
 
-    /// Returns the outputs of the stack that `reference` names, for `Catalog::source_stack`.
-    /// `before` holds the previous revision's parameters, from which `Recorded` takes the saved
-    /// outputs.
+    /// Returns the outputs of the stack that `reference` names, for `Catalog::source_stack`. The
+    /// `Recorded` variant reads the outputs saved in `before`, the previous revision's parameters.
     pub(super) fn get(
         &self,
         reference: &str,
@@ -110,9 +109,9 @@ impl<'a> Sources<'a> {
     ///
     /// # Errors
     ///
-    /// Returns an error if the template declares a parameter with a name that is reserved for these
-    /// records. Records are compared with the other stack's current outputs, so a forged record
-    /// would let a user test guesses at any stack's outputs.
+    /// Returns an error if the template declares a parameter with one of the reserved names. The
+    /// stored values are later compared with the other stack's current outputs. A user who could
+    /// set these parameters could guess any stack's output and learn whether the guess was right.
     pub(super) fn store(
         &self,
         values: &mut ParameterValues,

@@ -1,4 +1,5 @@
-//! Splits a difference that is too large for one log entry into staged parts. Performs no I/O.
+//! Splits a stack change (`Difference`) that is too large for one log entry into several entries.
+//! Performs no I/O.
 
 use std::{iter::Peekable, vec};
 
@@ -13,37 +14,38 @@ const MAX_ENTRY_BYTES: usize = 1024 * 1024;
 /// Maximum number of items per log entry. Larger changes are split, so that applying an entry
 /// cannot delay a heartbeat.
 ///
-/// When deciding whether to split, both resources and their dependencies count as items.
-/// Dependencies of removed resources do not count, because they are unknown here.
+/// When deciding whether to split, a new or updated resource counts as one item plus one per
+/// dependency. A removed resource counts as one item, because its dependencies are unknown here.
 const MAX_ITEMS: usize = 500;
 /// Upper bound of an item's fixed overhead (digests, lengths and policy), in bytes.
 const ITEM_OVERHEAD: usize = 160;
-/// Maximum size of content that cannot be split, in bytes. Sizes here are underestimates, so the
-/// limit leaves a margin below the maximum command size.
+/// Maximum size of content that cannot be split, in bytes. This module underestimates encoded
+/// sizes, so the limit leaves a margin below the maximum command size.
 const MAX_UNSPLITTABLE_BYTES: usize = COMMAND_BYTES - (4 << 20);
 /// Maximum total size of the provider state of all objects that one change imports, in bytes.
 pub const MAX_IMPORT_STATE_BYTES: usize = MAX_UNSPLITTABLE_BYTES;
 
-/// A chunk of a large difference, staged in its own log entry.
+/// A chunk of a large stack change, staged in its own log entry.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Part {
     pub(crate) set: Vec<SetResource>,
     pub(crate) remove: Vec<Text>,
 }
 
-/// A difference split into log entries.
+/// A stack change split into log entries.
 #[derive(Debug)]
 pub(crate) struct SplitDifference {
     /// Parts to stage first. Empty if the difference fits in one entry.
     pub(crate) parts: Parts,
-    /// The content of the difference that is not in `parts`. Sent in the final log entry, which
-    /// commits the staged parts.
+    /// The remainder of the change. Sent in the final log entry, which commits the staged `parts`.
     pub(crate) rest: Difference,
 }
 
-/// Checks that every piece of `difference` that cannot be split fits in one log entry.
+/// Checks that each indivisible piece of `difference`, such as the parameters, fits in one log
+/// entry.
 ///
 /// # Errors
+///
 /// Returns an error that names the oversized piece.
 pub(crate) fn check(difference: &Difference) -> Result<(), TooLarge> {
     let too_large = |subject: String| Err(TooLarge::new(subject, MAX_UNSPLITTABLE_BYTES));
@@ -81,7 +83,7 @@ pub(crate) fn check(difference: &Difference) -> Result<(), TooLarge> {
     }
 }
 
-/// Returns whether the difference has too many items for one entry. Splitting such a difference is
+/// Returns whether `difference` has too many items for one log entry. Splitting such a change is
 /// too slow for an async thread.
 pub(crate) fn is_large(difference: &Difference) -> bool {
     let names = difference.set.len() + difference.remove.len();
@@ -100,7 +102,7 @@ fn item_count(set: &SetResource) -> usize {
     item_cost(edges)
 }
 
-/// Splits a difference into parts if necessary.
+/// Splits `difference` into parts if it does not fit in one log entry.
 ///
 /// # Errors
 ///
@@ -159,7 +161,7 @@ impl Iterator for Parts {
     }
 }
 
-/// The bytes and items added to a part so far.
+/// The number of bytes and items in the `Part` that is being built.
 #[derive(Default)]
 struct PartUsage {
     bytes: usize,

@@ -115,7 +115,8 @@ pub(crate) fn suspension_difference(
     })
 }
 
-/// Returns the id of the resource `name` if it is a deployment that has yet to run on `SUSPEND`.
+/// Returns the id of the resource `name` if it is a software deployment with an unfinished
+/// `SUSPEND` action.
 fn pending_deployment(
     replica: &Replica,
     stack: StackId,
@@ -131,10 +132,11 @@ fn pending_deployment(
     })
 }
 
-/// Reduces `set` to the software deployments that can be suspended now.
+/// Keeps only the software deployments in `set` that can be suspended now. `pending` holds the
+/// deployments that have not finished suspending.
 ///
 /// Deployments are suspended in reverse dependency order. A deployment must therefore wait while
-/// any deployment in `pending` depends on it, directly or indirectly.
+/// any pending deployment depends on it, directly or indirectly.
 fn retain_last_dependents(
     replica: &Replica,
     stack: StackId,

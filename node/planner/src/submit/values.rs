@@ -19,8 +19,8 @@ use crate::submit::read_parameters;
 pub enum SecretScope {
     /// Every value that is marked sensitive, whatever its origin.
     Any,
-    /// Only values derived from a hidden parameter. Attributes that their type declares secret are
-    /// excluded.
+    /// Only values derived from a hidden parameter. Excludes attributes that are marked secret in a
+    /// resource type's schema.
     Hidden,
 }
 
@@ -94,7 +94,7 @@ impl StackValues<'_> {
 /// Returns whether the stack has any hidden parameter. If not, every sensitive value in the stack
 /// originates from a type that generates secrets.
 pub fn has_hidden_parameters(replica: &Replica, stack: StackId) -> bool {
-    // Assume hidden parameters if the stack was deleted or its parameters cannot be read.
+    // Default to `true` if the stack was deleted or its parameters cannot be read.
     stored_parameters(replica, stack).is_none_or(|values| {
         let mut values = values.iter();
         values.any(|(name, parameter)| parameter.hidden && !is_internal_parameter(name))

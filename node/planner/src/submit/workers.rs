@@ -16,7 +16,8 @@ use super::prepare::Compiler;
 
 type WorkerSchemas = Arc<BTreeMap<Text, Bytes>>;
 
-/// Caches the compiler for the current worker types. Clones share the cache.
+/// Caches a compiler that knows the resource types that workers currently provide. Clones share the
+/// cache.
 #[derive(Clone)]
 pub(crate) struct CompilerCache {
     /// Compiler for the built-in types only.

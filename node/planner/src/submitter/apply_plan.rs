@@ -74,9 +74,9 @@ impl Submitter {
             return Ok(index);
         }
         self.commit_observations(observations).await?;
-        // Recording the drift has invalidated the approvals committed above, and a repair may now
-        // be waiting for approval. The user already saw this drift in the plan, so approve the
-        // plan's actions (`listed`) again.
+        // Approve the plan's actions again. Committing the observed drift has invalidated the
+        // approvals above, and may have left a repair waiting for approval. The user already saw
+        // this drift in the plan.
         self.replica.read(|state| {
             listed.repair.retain(|id| {
                 state
@@ -116,8 +116,9 @@ impl Submitter {
 
 /// Takes as many approvals as fit in one log entry, starting with drift repairs.
 ///
-/// The order matters because approvals expire when the stack converges. A stack whose repairs are
-/// not approved yet can count as converged, so other approvals would expire at once.
+/// Approvals expire as soon as the stack converges, and a stack can count as converged until a
+/// repair is approved. If the `destroy` approvals were committed first, they could expire
+/// immediately.
 fn take_batch(approval: &mut Approval) -> Approval {
     let take = |ids: &mut Vec<InstanceId>, limit: usize| -> Vec<InstanceId> {
         ids.drain(..ids.len().min(limit)).collect()

@@ -41,7 +41,8 @@ impl Submitter {
         self
     }
 
-    /// Returns the summary, the changed instances and the documents of a configuration's plan.
+    /// Plans a Terraform configuration. Returns the summary, the changed instances, the rendered
+    /// plan and the plan record.
     pub(super) async fn preview_configuration(
         &self,
         received: &Arc<ReceivedSubmission>,

@@ -96,8 +96,8 @@ impl Submitter {
 
 /// Returns the next automatic change to the stack and a description of its cause.
 ///
-/// The causes are, in order of priority: a suspension in progress, newly known values that the
-/// template needs, and scaling signals. Lower priorities wait for a later revision.
+/// Each revision handles one cause. The next step of suspending the stack comes first. Second come
+/// template values that have just become known, such as a group's size. Scaling signals come last.
 fn next_expansion(
     compiler: &Compiler,
     replica: &Replica,
@@ -142,9 +142,9 @@ fn next_expansion(
             known.push((name, found));
         }
     }
-    // Recompiling creates a revision, which would restart a stack that has stopped after a failure.
-    // Only an explicit request, such as a signal, may do that. Ignore the new values while the
-    // stack is stopped.
+    // Do not apply the `known` values while the stack is stopped after a failure. Recompiling
+    // creates a revision, which would restart the stack. A restart requires an explicit request,
+    // such as a signal.
     if !known.is_empty() && current.stop.is_none() {
         let prepared = compile_with_known(compiler, replica, current, with_known, &known, header)?;
         let cause = "a value that says which resources there are".to_owned();
@@ -195,9 +195,9 @@ fn next_expansion(
 
 /// Decides whether an automatic recompilation may destroy stateful objects.
 ///
-/// The recompilation is triggered by the newly `known` values, such as a group's size. If all of
-/// them result from a user's submission, that submission's consent carries over. If drift caused
-/// any of them, it does not.
+/// The recompilation is triggered by the newly `known` values, such as a group's size. The user's
+/// consent to a submission carries over only if every value results from that submission and not
+/// from drift.
 fn expansion_consent(
     replica: &Replica,
     current: &CurrentStack,
@@ -235,9 +235,9 @@ fn resolved_properties(
     let definition = lookup.replica.definition(digest)?;
     let sensitive = match evaluator.evaluate_partial(&definition.body, lookup) {
         Ok(evaluated) if evaluated.unknown.is_empty() => evaluated.sensitive,
-        // An input has just changed, so the properties cannot be evaluated to find out which are
-        // secret. If the value is marked sensitive, treat all of it as secret. The empty JSON
-        // pointer selects the whole value.
+        // Evaluation would show which properties are secret, but an input has just changed and its
+        // value is unavailable. So if any part of the value is sensitive, treat all of it as
+        // secret. The empty JSON pointer selects the whole value.
         _ => Vec::from_iter(found.sensitive.then(String::new)),
     };
     Ok(Some(mark_sensitive_properties(found.value, &sensitive)))
@@ -276,8 +276,8 @@ fn first_problem(error: &SubmitError) -> String {
 /// Recompiles the stack with the newly `known` values, such as a group's `count` that came from
 /// another resource.
 ///
-/// If the result is invalid, returns a change that records the error on the resources that depend
-/// on these values.
+/// An invalid result does not fail the call. Instead, the returned change attaches the error to the
+/// resources that use these values.
 fn compile_with_known(
     compiler: &Compiler,
     replica: &Replica,
@@ -306,8 +306,8 @@ fn compile_with_known(
     recompile(compiler, replica, current.clone(), before, header)
 }
 
-/// Compiles the stack's stored template again, as an empty patch. `before` takes the place of the
-/// stack's stored parameter values.
+/// Compiles the stack's stored template again without modifications, using `before` instead of the
+/// stored parameter values.
 pub(super) fn recompile(
     compiler: &Compiler,
     replica: &Replica,

@@ -19,9 +19,8 @@ use crate::submit::error::SubmitError;
 /// An impossible base revision. A submission with this base changes nothing, and only inquires
 /// about the outcome of an earlier request with the same id.
 pub(super) const INQUIRY_BASE: Revision = Revision(u64::MAX);
-/// A change that spans several log entries has its own UUIDv7. This many trailing bytes of that id
-/// are replaced with a hash of the request id. Those bytes are random, so the id's timestamp is
-/// preserved.
+/// Length of the request id hash at the end of a staged change's id, in bytes. The id is a UUIDv7,
+/// and the hash overwrites only its random part, so the timestamp is preserved.
 const TAG_BYTES: usize = 4;
 
 /// Returns a new id for a staged change, which is written as several log entries. The id ends with

@@ -9,8 +9,8 @@ use tokio::sync::{AcquireError, OwnedSemaphorePermit, Semaphore};
 
 /// Maximum number of concurrent jobs per `Lane`. More jobs would only compete for the same cores.
 const JOBS_PER_LANE: usize = 2;
-/// Maximum number of concurrent jobs across all namespaces, each on its own thread. A namespace
-/// waits for other namespaces only if at least 32 of them are busy.
+/// Maximum number of concurrent jobs across all namespaces, each on its own thread. Because each
+/// namespace has its own limit, reaching this total takes at least 32 busy namespaces.
 const JOBS_IN_TOTAL: usize = 64;
 
 /// Identifies a job queue. Each queue has its own concurrency limit.

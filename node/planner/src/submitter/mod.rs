@@ -175,8 +175,8 @@ impl Submitter {
     pub async fn submit(&self, received: ReceivedSubmission) -> Result<SubmitOutcome, SubmitError> {
         let context = ChangeContext::of(&received)?;
         // Skip the linearizable read where possible. A change prepared from stale state is safe to
-        // propose, because the state machine validates it again. An error gets no second check, so
-        // errors may be returned only after a linearizable read.
+        // propose, because the state machine validates it again. An error caused by stale state
+        // would go straight to the client, so return errors only after a linearizable read.
         let mut is_linearized = false;
         let is_inquiry = context.base == Some(INQUIRY_BASE);
         if is_inquiry
@@ -277,8 +277,8 @@ impl Submitter {
         Ok(outcome)
     }
 
-    /// Rejects `external_id` below the level of `Feature::ExternalReferences`. An engine on an
-    /// older release would treat the referenced object as managed, and delete it.
+    /// Rejects `external_id` if the cluster does not support `Feature::ExternalReferences` yet. An
+    /// engine on an older release would treat the referenced object as managed, and delete it.
     fn check_level(&self, difference: &Difference) -> Result<(), SubmitError> {
         let level = self.replica.read(|state| state.feature_level());
         let mut definitions = difference.set.iter().filter(|set| {
@@ -315,7 +315,7 @@ impl Submitter {
         Arc::clone(&self.compilers.built_in.limits)
     }
 
-    /// Drops the imports of objects that their resources already own, which makes imports
+    /// Drops an import if the target resource already owns the object. This makes imports
     /// idempotent.
     fn drop_completed_imports(&self, stack: StackId, imports: &mut Vec<Import>) {
         imports.retain(|import| {
@@ -334,8 +334,8 @@ impl Submitter {
         });
     }
 
-    /// Validates a submission and returns its warnings. The stored stack is used only to complete a
-    /// partial update (`keep_absent`), and no object is read.
+    /// Validates a submission and returns its warnings. No external object is read. The stored
+    /// stack is used only to fill in the parts that a partial update (`keep_absent`) omits.
     ///
     /// # Errors
     ///

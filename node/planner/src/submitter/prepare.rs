@@ -10,9 +10,10 @@ use crate::{
 
 impl Submitter {
     /// Prepares a submission, verifies its plan id, and checks that no protected object would be
-    /// destroyed. A replacement that cannot be predicted fails later, when the provider acts.
+    /// destroyed. Also returns the plan's effects if the submission applies a plan.
     ///
-    /// Also returns the effects of the submission's plan, if the header refers to a plan.
+    /// The check cannot predict every replacement. If a provider later finds that a protected
+    /// object must be replaced, the action fails at that point.
     pub(super) async fn prepare(
         &self,
         context: ChangeContext,
@@ -22,8 +23,9 @@ impl Submitter {
         let header = &received.header;
         let is_planned = received.is_planned();
         if is_planned || is_revert(header) {
-            // Wait until any earlier large change is fully applied. The preview did the same, and
-            // the plan ids match only if both were computed from the same state.
+            // Wait until any earlier large change is fully applied. The plan that the user saw was
+            // also computed after such a wait, and its id can be reproduced only from the same
+            // state.
             self.wait_for_pending_change(&namespace, &name).await?;
         }
         let (submission, monitor) = (Arc::clone(&received), self.monitor.clone());

@@ -1,4 +1,5 @@
-//! Runs previews in the submitter's queues, with the same budget and memory as a submission.
+//! Runs previews. A preview uses the same job queues, evaluation limits and memory pool as a
+//! submission.
 
 use std::sync::Arc;
 
@@ -60,8 +61,8 @@ pub async fn preview(
     summary.may_replace = count(|it| it.may_be_replaced);
     summary.may_delete = count(|it| it.may_be_deleted);
     summary.drifted = count(|it| it.drifted);
-    // Count the resources that really change. The entry for a nested stack is listed as updated
-    // even if nothing inside changes, so ignore its action.
+    // Count the changed resources. Do not count a nested stack's own `action`, which reads as an
+    // update even if nothing inside changes.
     let acts = count(|it| (it.action != "unchanged" && !it.nests) || it.delete_replaced > 0);
     summary.has_changes |= acts > 0 || !summary.unknown_groups.is_empty();
     let warnings = submitter.check_constraints(checks, &received).await?;

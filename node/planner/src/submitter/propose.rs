@@ -1,5 +1,5 @@
-//! Proposes a prepared difference, either as one log entry or as staged parts followed by a commit
-//! entry. Does not depend on how the difference was computed.
+//! Proposes a stack change to the replicated log, either as one entry or as staged parts followed
+//! by a commit entry. Does not depend on how the change was computed.
 
 use std::{collections::VecDeque, iter::zip};
 
@@ -21,8 +21,8 @@ use crate::submit::{
 /// while an earlier part is applied.
 const MAX_PARTS_IN_FLIGHT: usize = 4;
 
-/// The kind of [`Change`] to propose. The `Difference` is passed separately, because a large
-/// difference must first be split over several log entries.
+/// The kind of [`Change`] to propose, without its content. The content (a `Difference`) is passed
+/// separately, because it may first have to be split over several log entries.
 pub(super) enum ChangeKind {
     /// Creates a new stack.
     Create,
@@ -68,8 +68,8 @@ impl Submitter {
         let (difference, compliant_base, _turn) = self.admit(request, difference).await?;
         let SplitDifference { parts, rest } = split_difference(difference).await?;
         let change = request.to_command(change_kind.into_change(rest));
-        // Use a new stage id for each attempt, so that the parts of a superseded attempt cannot mix
-        // with the next.
+        // The log entries of a large change share a stage id. Use a new id for each attempt, so
+        // that a retry cannot pick up entries left by an earlier attempt.
         let stage = stage_id(request.request);
         let stack = self.replica.stack(&request.namespace, &request.name);
         let stack = stack.map(|current| current.id);
@@ -152,8 +152,8 @@ async fn split_difference(difference: Difference) -> Result<SplitDifference, Sub
     Ok(divided?)
 }
 
-/// Marks an error from writing one part of a large change as a definite failure. Whether that part
-/// was committed does not matter, because parts have no effect until the final entry commits them.
+/// Marks an error from writing one part of a large change as a definite failure. Even if the part
+/// reached the log, it has no effect without the final `CommitStaged` entry.
 fn with_known_outcome(error: SubmitError) -> SubmitError {
     match error {
         SubmitError::Unavailable(unavailable) => SubmitError::Unavailable(Unavailable {

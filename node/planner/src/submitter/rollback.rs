@@ -119,8 +119,8 @@ impl Submitter {
                 ..
             }
         );
-        // Mark the rollback as automatic only if it follows a failure and undoes no user's
-        // submission. That is the case if the cluster itself created every revision after `to`.
+        // The rollback counts as automatic if it follows a failure and undoes only revisions that
+        // the cluster itself created.
         let is_automatic =
             has_failed && rollback_target(&self.replica, &current, Some(to))? == current.revision;
         let job = move |compiler: &Compiler, replica: &Replica| {

@@ -1,9 +1,9 @@
-//! Records the provider address with which an object was created or updated.
+//! Records the API endpoint at which an object was created or updated.
 //!
-//! A provider configuration can compute its address from another resource, so the address can
-//! change while the object stays where it is. At the new address, the same id may name an unrelated
-//! object. A call for an existing object therefore uses the recorded address, or fails before
-//! reaching the provider.
+//! A provider configuration can compute its endpoint from another resource, so the endpoint can
+//! change while the object stays where it is. At the new endpoint, the same id may name an
+//! unrelated object. A call for an existing object therefore uses the recorded endpoint, or fails
+//! before reaching the provider.
 
 use std::collections::BTreeMap;
 
@@ -19,8 +19,8 @@ use super::ConfigError;
 use crate::secrets::contains_secret;
 use crate::values::reported_value;
 
-/// Records where an object lives: the provider settings, such as an endpoint address, with which it
-/// was last applied. Constant settings are not recorded, only those computed by expressions.
+/// The provider settings that determine where an object lives, such as an endpoint address, as of
+/// the object's last create or update. Only settings computed by expressions are recorded.
 ///
 /// Keys are JSON pointers. Each value is `{"value": ...}`, or `{"digest": ...}` for a secret. This
 /// format is persisted.
@@ -29,7 +29,7 @@ pub struct AppliedLocation(BTreeMap<String, Json>);
 
 impl AppliedLocation {
     /// Loads the location that was recorded for the object of `instance`. The result is empty if
-    /// the provider's location was not computed by an expression.
+    /// the provider's endpoint settings were all literal values.
     ///
     /// # Errors
     ///
@@ -49,15 +49,15 @@ impl AppliedLocation {
     }
 
     /// Encodes this location as a reserved attribute, to be stored with the object's other
-    /// attributes. Returns `None` if no setting was recorded.
+    /// attributes. Returns `None` if the location is empty.
     pub fn into_attribute(self) -> Option<Value> {
         let name = Some(Rows::LOCATION_ATTRIBUTE);
         (!self.0.is_empty()).then(|| reported_value(name, &json!(self.0), false))
     }
 
-    /// Records the settings in `computed` that determine where an object lives (see
-    /// `LOCATION_POINTERS`). `computed` holds the evaluated expressions of a provider
-    /// configuration. If `is_secret` accepts a value, only its digest is recorded.
+    /// Records the settings listed in `LOCATION_POINTERS`, such as the endpoint address. The values
+    /// come from `computed`, the evaluated expressions of a provider configuration. Secret values
+    /// are recorded only as digests.
     pub(super) fn record(&mut self, computed: &Json, is_secret: impl Fn(&Json) -> bool) {
         for pointer in LOCATION_POINTERS {
             let entry = match computed.pointer(pointer) {
@@ -77,8 +77,9 @@ impl AppliedLocation {
         location
     }
 
-    /// Overwrites the location settings in `computed` with the values recorded for the object.
-    /// Secret settings are left unchanged, because only their digests are recorded.
+    /// Writes the recorded settings, such as the endpoint address, back into the provider
+    /// configuration `computed`. Secret settings cannot be restored, because only their hashes are
+    /// recorded.
     pub(super) fn restore(&self, computed: &mut Json) {
         for (pointer, entry) in &self.0 {
             if let Some((current, applied)) = computed.pointer_mut(pointer).zip(entry.get("value"))

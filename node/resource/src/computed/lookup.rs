@@ -19,13 +19,14 @@ pub(super) type SourceValues = BTreeMap<(String, Option<String>), KnownValue>;
 
 pub(super) struct SourceLookup<'a> {
     sources: &'a ConfigSources<'a>,
-    /// Instances from whose point of view references are resolved.
+    /// The objects that need the configuration being evaluated.
     ///
-    /// During a replacement, a resource has several instances. The first entry here that depends on
-    /// the resource decides which is meant. If no entry does, the current instance is used.
+    /// A resource that is being replaced has an old and a new instance. A reference to that
+    /// resource resolves to the instance that these objects depend on, with earlier entries taking
+    /// precedence. The default is the current instance.
     dependents: &'a [InstanceId],
-    /// Whether the caller will fetch fresh results for the data sources. If so, a data source whose
-    /// new result is unknown resolves to its stored result for now.
+    /// Whether the caller will read the data sources again. If so, a data source's last stored
+    /// result can serve as a placeholder for an unknown value.
     rereads: bool,
     values: RefCell<SourceValues>,
     /// The data sources whose stored results this lookup has read, as a map from resource name to
@@ -48,9 +49,10 @@ impl<'a> SourceLookup<'a> {
         }
     }
 
-    /// Returns a lookup for evaluating secret settings, such as tokens. A data source whose new
-    /// result is unknown then resolves to its stored result. The caller must replace that result
-    /// with a fresh read.
+    /// Returns a lookup for evaluating secret settings, such as tokens.
+    ///
+    /// If a data source's value is not known yet, this lookup returns the last stored result as a
+    /// placeholder. The caller must read the data source again to get the real value.
     pub(super) fn for_secrets(self) -> Self {
         Self {
             rereads: true,

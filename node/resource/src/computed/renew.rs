@@ -22,8 +22,8 @@ use crate::secrets::{masked, texts_of};
 use crate::tokens::TokenCache;
 use crate::values::canonical;
 
-/// A provider configuration whose non-secret settings are evaluated. `resolve` computes the
-/// remaining secrets, such as access tokens.
+/// A partly evaluated provider configuration. Secret settings, such as access tokens, are missing
+/// until `resolve` evaluates them.
 pub struct PreparedConfig {
     pub(super) stack: StackId,
     pub(super) config: Json,
@@ -48,7 +48,7 @@ pub(super) struct DataSourceRead {
     pub(super) resource: String,
     pub(super) type_name: Text,
     pub(super) properties: Values,
-    /// The configuration of the data source's own provider.
+    /// The configuration of the provider that reads this data source.
     pub(super) config: PreparedConfig,
 }
 
@@ -67,8 +67,8 @@ impl PreparedConfig {
     /// sources are read within the deadline of `ctx`, the provider call that needs the
     /// configuration.
     ///
-    /// Fails without side effects if a data source cannot be read, or if the configuration no
-    /// longer points to the address of the existing object.
+    /// Fails without side effects if a data source cannot be read, or if the resulting endpoint
+    /// differs from the endpoint recorded for the existing object.
     pub fn resolve<'a>(
         self,
         env: (&'a dyn Evaluator, &'a Registry),

@@ -35,12 +35,12 @@ const COMMIT_FAILURE_BACKOFF: Duration = Duration::from_millis(50);
 
 /// Polling interval while due work cannot be assigned.
 ///
-/// The dispatcher normally sleeps until the earliest due time. Blocked work keeps that time in the
-/// past, which hides when other work becomes due, so the dispatcher must poll.
+/// The dispatcher normally sleeps until the earliest due time. While work is blocked, the earliest
+/// due time is in the past and cannot serve as a wake-up time.
 const BLOCKED_WORK_RETRY: Duration = Duration::from_secs(1);
 
-/// Delay before selecting again when a selection stopped early because it found only work that no
-/// engine can take.
+/// Delay before the next scheduling pass, if the last pass stopped early after finding only work
+/// that no engine can take.
 const TRUNCATED_SELECTION_DELAY: Duration = Duration::from_millis(50);
 
 type BatchOutcome = (Vec<SelectedWork>, Result<Committed, ProposeError>);
@@ -137,8 +137,8 @@ impl Assigner {
     }
 
     /// Refreshes the worker types, the counts of waiting calls, and the list of engines that accept
-    /// work. An engine's row is fixed until it registers again, so rows are reloaded only when the
-    /// set of engines changes.
+    /// work. Engine details are reloaded only when the set of engines changes, because an engine
+    /// must register again to change its details.
     fn refresh_candidates(&mut self) {
         let declared = |machine: &StateMachine| Arc::clone(machine.declared_types());
         let declared = self.replica.read(declared);

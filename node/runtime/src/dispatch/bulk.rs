@@ -1,24 +1,26 @@
 //! Decides when inline actions, which need no provider call, are assigned in bulk. Bulk mode
 //! favours throughput over latency.
 //!
-//! Each log entry costs every member a network round trip and a disk flush. With short engine
-//! queues, entries are small and this overhead is about a third of the total cost. The only benefit
-//! of short queues is lower latency for other stacks, so a large stack running alone gets long
-//! queues. If another stack then becomes active, it waits once for those queues to drain. Time is
-//! passed in as an argument.
+//! Normally, few actions are queued on each engine, so that other stacks never wait long. This
+//! makes log entries small. Each entry costs every member a network round trip and a disk flush,
+//! which adds up to about a third of the total cost.
+//!
+//! A large stack that runs alone may therefore queue many more actions. If another stack becomes
+//! active, only its first actions wait behind that backlog.
+//!
+//! Time is passed in as an argument.
 
 use std::time::{Duration, Instant};
 
 /// Number of inline actions that must go to the same stack in a row before bulk mode starts. Bulk
 /// mode trades latency for throughput by queueing more actions on each engine.
 const MIN_CONSECUTIVE_ACTIONS: usize = 1_024;
-/// How long all other stacks must be idle before a stack may use bulk mode, with its long engine
-/// queues. This keeps queues short in a busy cluster. Bulk mode also ends if no work is assigned
-/// for this long.
+/// How long all other stacks must be idle before a stack may use bulk mode. This keeps bulk mode
+/// off in a busy cluster. Bulk mode also ends if no work is assigned for this long.
 const QUIET_PERIOD: Duration = Duration::from_secs(10);
 
-/// Detects that one stack has been receiving all assignments, so that its actions can be assigned
-/// in larger batches. `K` is the stack id.
+/// Detects when only one stack is active, so that its actions can be assigned in larger batches.
+/// `K` is the stack id.
 #[derive(Debug)]
 pub(super) struct BulkMode<K> {
     last_turn: Option<(K, Instant)>,
@@ -37,9 +39,9 @@ impl<K> Default for BulkMode<K> {
 }
 
 impl<K: Copy + PartialEq> BulkMode<K> {
-    /// Records that `stack` was just assigned work, of which `inline_actions` items need no
-    /// provider call. The running total restarts after a pause, or if another stack was served in
-    /// between.
+    /// Records that `stack` was just assigned work, and adds `inline_actions` to the count of its
+    /// consecutive inline actions. The count restarts after a pause, or if another stack was served
+    /// in between.
     pub(super) fn record_turn(&mut self, stack: K, inline_actions: usize, now: Instant) {
         if let Some((previous, at)) = self.last_turn.replace((stack, now)) {
             if previous != stack {

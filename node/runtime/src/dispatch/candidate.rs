@@ -49,7 +49,7 @@ pub(super) fn eligible_engines(machine: &StateMachine) -> impl Iterator<Item = E
     })
 }
 
-/// An index of candidates by engine and by host.
+/// The engines that can be assigned work, indexed by engine id and by host.
 pub(super) struct Candidates<'a> {
     /// Sorted by `EngineRef`, for binary search.
     all: &'a [Candidate],

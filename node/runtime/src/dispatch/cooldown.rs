@@ -17,8 +17,8 @@ const COOLDOWN: Duration = Duration::from_millis(500);
 /// just changed.
 const REPEAT_DECLINE_WINDOW: Duration = Duration::from_secs(5);
 
-/// Tracks the work that must not be proposed again yet, and when an engine last declined an
-/// assignment for each instance.
+/// Tracks how long work must wait before being assigned again. Also records, for each instance,
+/// when an engine last declined an assignment.
 #[derive(Debug, Default)]
 pub(super) struct Cooldowns {
     until: BTreeMap<Work, Instant>,

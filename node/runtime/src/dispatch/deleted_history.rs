@@ -1,4 +1,4 @@
-//! Limits the storage used by deleted stacks by proposing the expiry of their events.
+//! Limits the storage used by deleted stacks by expiring their event history.
 
 use std::{collections::BTreeMap, io, time::Duration};
 
@@ -61,9 +61,10 @@ impl DeletedHistory {
     }
 }
 
-/// Returns the stacks whose events should expire, because they are too old or more recently deleted
-/// stacks use up the size limit. `deleted` yields the deletion time, id and event size of each
-/// stack, newest first.
+/// Returns the deleted stacks whose events should expire. Events are retained for up to `MAX_AGE`.
+/// If the total exceeds `MAX_TOTAL_BYTES`, the earliest deleted stacks expire first.
+///
+/// `deleted` yields the deletion time, id and event size of each stack, newest first.
 fn stacks_to_expire(
     deleted: impl Iterator<Item = (u64, StackId, u64)>,
     now_ms: u64,

@@ -1,7 +1,8 @@
-//! Recompiles stacks whose set of resources depends on a resource's attribute, once that value is
-//! known. Also advances suspensions that take several steps.
+//! Recompiles a stack when a value that determines its resources, such as a group's size, becomes
+//! known. Also triggers the next step for a stack that is being suspended.
 //!
-//! This module only finds such stacks and retries. The compilation is done by `AutoReviser`.
+//! This module only finds such stacks and retries failed attempts. `AutoReviser` does the
+//! compilation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -46,9 +47,9 @@ pub(super) async fn run(
             if backoffs.contains_key(&stack) {
                 continue;
             }
-            // Record which resources are still unsettled before recompiling, not afterwards. A
-            // resource that settles during the recompilation is then noticed after the next log
-            // entry.
+            // Take the snapshot of unfinished resources before recompiling, not afterwards. If a
+            // resource finishes during the recompilation, the next comparison with the snapshot
+            // still detects the change.
             let waiting = replica.read(|machine| unsettled_in(machine, stack));
             match revisions.expand(&leadership, stack).await {
                 // The stack cannot be recompiled yet. Leave it in `due`, to retry after the next
@@ -111,7 +112,8 @@ fn suspending_stacks(replica: &Replica) -> BTreeSet<StackId> {
 /// Returns whether an event of this kind may require recompiling the stack.
 ///
 /// An event can provide a value that determines a group's size, or let a scaling signal take
-/// effect. Failures are included, because a scaling policy may act once a failure blocks the stack.
+/// effect. Failures count too: once a stack is stuck, its scaling policies stop waiting for their
+/// groups and handle pending signals.
 fn may_trigger_expansion(kind: EventKind) -> bool {
     matches!(
         kind,

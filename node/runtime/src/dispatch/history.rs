@@ -39,10 +39,10 @@ impl Default for HistoryLimits {
 /// History is trimmed only once it exceeds a limit by `limit / SLACK`, so that each trim removes a
 /// worthwhile amount.
 const SLACK: u64 = 4;
-/// Estimated size of an event excluding its text, in bytes. Used only to decide when to examine a
-/// stack.
+/// Estimated size of an event excluding its text, in bytes. Used only to decide when to check a
+/// stack's history against the retention limits.
 const EVENT_OVERHEAD: u64 = 64;
-/// Minimum interval between passes, so that many small additions are handled together.
+/// Minimum interval between retention checks, so that a single check covers many new events.
 const PASS_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Tracks the events and revisions added to each stack since its history was last checked against
@@ -171,8 +171,8 @@ fn all_stacks(replica: &Replica) -> Vec<StackId> {
     replica.read(|machine| machine.stacks().map(|stack| stack.id).collect())
 }
 
-/// Returns the command that trims a stack's history, or `None` if the excess does not justify a log
-/// entry.
+/// Returns the command that trims a stack's history, or `None` if too little would be trimmed to be
+/// worth a log entry.
 fn trim_command(
     replica: &Replica,
     stack: StackId,

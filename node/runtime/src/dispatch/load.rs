@@ -3,8 +3,10 @@
 //! This module does no I/O and knows nothing about stacks or leases; the caller supplies the time
 //! and the available engines. Two kinds of load are counted separately: provider calls, which wait
 //! for an external system, and inline actions, which take microseconds and are assigned in large
-//! batches. Engines with free capacity are ordered by load, so the cost of a lookup is proportional
-//! to the number of engines skipped.
+//! batches.
+//!
+//! Engines with free capacity are sorted by load, so a lookup can stop at the first suitable
+//! engine.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
@@ -17,7 +19,7 @@ pub enum LoadKind {
     /// A provider call that occupies one of the engine's call slots.
     Call,
     /// An action on a type without an external object, such as `OS::Heat::Value`. Such actions take
-    /// microseconds and use no call slot.
+    /// microseconds and do not count against an engine's limit on provider calls.
     Inline,
 }
 
@@ -28,8 +30,11 @@ impl LoadKind {
 /// Fixed-point scale for utilization, so that engines can be compared by integer value.
 const UTILIZATION_SCALE: u64 = 1 << 20;
 
-/// Maximum number of idle provider calls that an engine may have in addition to its capacity. The
-/// limit exists because an idle call still needs a task, a lease and a database row.
+/// Maximum number of waiting provider calls that an engine may have on top of its capacity.
+///
+/// A call that is only waiting for an external event does no work, and so does not count against
+/// the capacity. A limit is still necessary, because each call needs a task, a lease and a database
+/// row.
 const MAX_WAITING_CALLS: u32 = 4_096;
 
 /// Maximum number of inline actions in flight across all engines, while a single large stack has
@@ -44,18 +49,17 @@ struct EngineLoad {
     capacity: u32,
     /// Number of assigned provider calls.
     calls: u32,
-    /// Number of calls that are idle while they wait, as last reported by the engine. These do not
-    /// occupy a slot.
+    /// Number of provider calls that are only waiting for an external event, as last reported by
+    /// the engine. These calls do not count against `capacity`.
     waiting: u32,
-    /// Number of provider calls assigned since the engine last reported how many of its calls are
-    /// idle. These newer calls are all assumed to be busy.
+    /// Number of provider calls assigned since the engine last reported `waiting`. These newer
+    /// calls all count against `capacity`.
     calls_since_report: u32,
     /// Number of assigned inline actions.
     inline: u32,
     window: Window,
-    /// A larger limit on in-flight inline actions, used while a single large stack has the cluster
-    /// to itself (bulk mode). This is the engine's share of [`BULK_ACTIONS`], or zero outside bulk
-    /// mode.
+    /// The engine's share of [`BULK_ACTIONS`] in bulk mode, or zero otherwise. The limit on
+    /// `inline` is the larger of this value and `window`.
     bulk_window: u32,
 }
 
@@ -220,8 +224,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
         });
     }
 
-    /// Records how many of the engine's provider calls are idle. Up to `MAX_WAITING_CALLS` idle
-    /// calls do not count against the engine's capacity.
+    /// Records how many of the engine's provider calls are only waiting for an external event. Up
+    /// to `MAX_WAITING_CALLS` such calls do not count against the engine's capacity.
     pub fn set_waiting_calls(&mut self, engine: E, waiting: u32) {
         self.change(engine, LoadKind::Call, |load| {
             load.waiting = waiting.min(MAX_WAITING_CALLS);
@@ -233,8 +237,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
     /// congestion window.
     pub fn record_round_trip(&mut self, engine: E, round_trip: Duration, now: Instant) {
         self.change(engine, LoadKind::Inline, |load| {
-            // Record the sample only outside bulk mode's longer queues. Time spent waiting in such
-            // a queue would inflate the estimated round-trip time.
+            // Discard the sample if bulk mode has raised the engine's limit. Actions then spend
+            // longer in the queue, which would inflate the estimated round-trip time.
             if load.bulk_window <= load.window.size() {
                 load.window.record_rtt(round_trip, now);
             }
@@ -249,8 +253,8 @@ impl<E: Ord + Copy> EngineLoads<E> {
         }
     }
 
-    /// Returns the total number of inline actions that the available engines may have in flight
-    /// outside bulk mode.
+    /// Returns the sum of the available engines' limits on in-flight inline actions, ignoring any
+    /// increase from bulk mode.
     pub fn total_inline_window(&self) -> u64 {
         let engine_loads = self.available.values();
         engine_loads.map(|load| u64::from(load.window.size())).sum()
@@ -324,7 +328,7 @@ mod tests {
         assert_eq!(fill(&mut loads), 3);
         loads.set_waiting_calls(1, 7);
         assert_eq!(fill(&mut loads), 4);
-        // All waiting calls have finished, but the engine has not reported that yet.
+        // Finish the seven calls that were reported as waiting, without updating that count.
         (0..7).for_each(|_| loads.remove(1, LoadKind::Call));
         assert_eq!(fill(&mut loads), 0);
         loads.set_waiting_calls(1, 0);

@@ -63,7 +63,8 @@ pub struct Dispatch {
     /// An optional gate that delays the start of dispatching. No action is assigned until the
     /// `SetOnce` is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
-    /// Publishes the engine hub while this member is the leader.
+    /// Holds the `EngineHub` for other tasks to use while this member is the leader, and `None`
+    /// otherwise.
     pub hub: watch::Sender<Option<Arc<EngineHub>>>,
     /// Publishes the drift observer while this member is the leader.
     pub observer: watch::Sender<Option<observe::Observer>>,

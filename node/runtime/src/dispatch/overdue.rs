@@ -1,8 +1,9 @@
 //! Queue of stacks that were skipped because all engines were full. These stacks are served first
 //! when capacity is available again.
 //!
-//! Round-robin alone would be unfair here. Each scheduling pass visits every stack, so the next
-//! pass starts at the same stack. That stack would get every slot that becomes free.
+//! Round-robin alone would be unfair here. Each scheduling pass makes a full circuit of the stacks,
+//! and so ends where it began. The same stack would always come first and get every slot that
+//! becomes free.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -28,13 +29,13 @@ impl<K> Default for OverdueQueue<K> {
 }
 
 impl<K: Ord + Copy> OverdueQueue<K> {
-    /// Starts a new selection.
+    /// Starts a new scheduling pass.
     pub(super) fn start_selection(&mut self) {
         self.remaining = self.queue.len();
     }
 
     /// Removes and returns the longest-waiting stack. Each stack is returned at most once per
-    /// selection.
+    /// scheduling pass.
     pub(super) fn next(&mut self) -> Option<K> {
         if self.remaining == 0 {
             return None;

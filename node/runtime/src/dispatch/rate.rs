@@ -10,8 +10,8 @@ use anneal_statemachine::id::Text;
 
 use crate::budget::TokenBucket;
 
-/// Minimum delay between selections while a rate limit is exhausted. Lets the budget build up, so
-/// that several actions can start in a single log entry.
+/// Minimum delay between scheduling passes while a rate limit is exhausted. Lets the token bucket
+/// refill, so that several actions can start in a single log entry.
 const MIN_WAIT_MS: u64 = 20;
 
 /// Limiter state of all types that have a limit.
@@ -27,7 +27,7 @@ struct TypeLimiter {
     /// Number of actions that may start now under the rate limit, ignoring the concurrency limit.
     available: usize,
     running: usize,
-    /// Whether the rate limit held back work in the last selection.
+    /// Whether the rate limit held back work in the last scheduling pass.
     throttled: bool,
 }
 
@@ -57,8 +57,8 @@ impl RateLimits {
         }
     }
 
-    /// Sets the limits of a worker type. Running actions are counted even while the type has no
-    /// limit.
+    /// Sets the limits of a resource type that a worker provides. Starts counting the type's
+    /// running actions even if `limits` is empty, because a later call may set a limit.
     pub fn declare(&mut self, type_name: &str, limits: Limits) {
         match self.limited.get_mut(type_name) {
             Some(limited) => limited.limits = limits,
@@ -75,7 +75,7 @@ impl RateLimits {
         }
     }
 
-    /// Refills the budgets at the start of a selection.
+    /// Refills each type's token bucket at the start of a scheduling pass.
     pub fn refill(&mut self, now_ms: u64) {
         for limited in self.limited.values_mut() {
             limited.throttled = false;
@@ -124,8 +124,8 @@ impl RateLimits {
         }
     }
 
-    /// Returns the time until a throttled type may start another action, or `None` if the last
-    /// selection throttled no type.
+    /// Returns the time until a throttled type may start another action, or `None` if no rate limit
+    /// was reached in the last scheduling pass.
     pub fn wait_ms(&self) -> Option<u64> {
         let throttled = self.limited.values().filter(|limited| limited.throttled);
         let waits = throttled.filter_map(|limited| Some(limited.budget.as_ref()?.wait_ms()));

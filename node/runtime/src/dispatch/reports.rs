@@ -22,7 +22,8 @@ use crate::lease::hub::{EngineHub, ReceivedResults};
 
 /// Maximum number of results per log entry. Applying this many takes a few milliseconds.
 const MAX_ENTRY_RESULTS: usize = 512;
-/// Maximum size of a log entry in bytes, unless a single batch is larger.
+/// Size in bytes at which no more result batches are added to a log entry. Batches are never split,
+/// so an entry can exceed this size.
 const MAX_ENTRY_BYTES: usize = 512 * 1_024;
 /// Maximum number of proposed but unapplied entries. Kept small so that results arriving in the
 /// meantime are combined into one entry.
@@ -70,15 +71,16 @@ pub(super) async fn run(
     }
 }
 
-/// The action results to commit in one log entry. `acks` identifies the batches in which the
-/// engines sent them, which are acknowledged once the entry is applied.
+/// The action results to commit in one log entry. Engines send results in batches, and `acks` lists
+/// the batches to acknowledge once the entry is applied.
 struct ReportEntry {
     items: Vec<ReportItem>,
     acks: Vec<(EngineRef, u64)>,
     bytes: usize,
 }
 
-/// Combines `first` with any other queued batches, up to the entry limits.
+/// Combines `first` with other queued batches, until the log entry reaches `MAX_ENTRY_RESULTS` or
+/// `MAX_ENTRY_BYTES`.
 fn collect_entry(
     first: ReceivedResults,
     intake: &mut mpsc::Receiver<ReceivedResults>,

@@ -1,7 +1,7 @@
-//! Proposes an automatic rollback for each stack that is marked as due for one.
+//! Proposes automatic rollbacks.
 //!
-//! This module only finds such stacks and retries. `AutoReviser` computes the rollback, and the
-//! state machine checks that it is still needed.
+//! This module only finds the stacks that are marked for rollback, and retries failed attempts.
+//! `AutoReviser` computes the rollback, and the state machine checks that it is still needed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -17,8 +17,8 @@ use async_trait::async_trait;
 use tokio::sync::broadcast;
 use tokio::time::Instant;
 
-/// Delay after a failed attempt. The failure may need operator action, and the delay blocks no
-/// other work.
+/// Delay before a failed rollback is retried. A shorter delay would gain little: the failure may
+/// need operator action, and other work continues in the meantime.
 const RETRY_DELAY: Duration = Duration::from_secs(1);
 
 /// Computes and proposes the revisions that the cluster creates automatically.
@@ -79,8 +79,8 @@ pub(super) async fn run(
 }
 
 /// Returns the stacks in `due` that can be rolled back now, and removes stacks that are no longer
-/// due. A stack that is paused or still has a pending change stays in the set, and is checked again
-/// after a later entry.
+/// due. A stack that is paused or still has a pending change stays in `due`, to be checked again
+/// when more log entries are applied.
 fn ready_for_rollback(replica: &Replica, due: &mut BTreeSet<StackId>) -> Vec<StackId> {
     replica.read(|machine| {
         due.retain(|stack| machine.stack(*stack).is_some_and(|stack| is_due(&stack)));

@@ -33,8 +33,11 @@ impl<K> Default for RoundRobin<K> {
 impl<K: Ord + Copy> RoundRobin<K> {
     /// Returns the next stack to serve, and how many work items it may be assigned.
     ///
-    /// `next_ready` must return the first stack with ready work after the given bound. If no stack
-    /// is ready, earlier overdrafts (`deficits`) are forgiven.
+    /// `next_ready` receives a lower bound on the stack id, and must return the first stack in that
+    /// range with ready work.
+    ///
+    /// A stack that exceeded its allowance in an earlier turn gets fewer items. These deficits are
+    /// reset when no stack is ready.
     pub fn next(&mut self, mut next_ready: impl FnMut(Bound<K>) -> Option<K>) -> Option<(K, i64)> {
         loop {
             let beyond = self.cursor.map_or(Bound::Unbounded, Bound::Excluded);
@@ -54,8 +57,8 @@ impl<K: Ord + Copy> RoundRobin<K> {
         }
     }
 
-    /// Returns how many items a stack may take when served outside the round-robin order. Does not
-    /// advance the round-robin position.
+    /// Returns how many work items a stack may be assigned in an extra turn outside the round-robin
+    /// order. Does not advance the round-robin position.
     pub fn out_of_turn(&mut self, key: K) -> i64 {
         let deficit = self.deficits.remove(&key).unwrap_or(0);
         (QUANTUM_ITEMS - deficit).max(1)

@@ -13,8 +13,8 @@ use tokio::sync::Barrier;
 use super::*;
 use crate::submit::{Claim, Compiler, ReceivedSubmission, SubmittedFile};
 
-/// A fake provider that accepts the flavors `small` and `large`. Responds only once three checks
-/// run concurrently.
+/// A fake provider that accepts the flavors `small` and `large`. Each check blocks until three
+/// checks are running concurrently.
 struct FakeCloud {
     schemas: Vec<TypeSchema>,
     checked: Mutex<Vec<String>>,

@@ -11,8 +11,9 @@ use crate::submit::error::problem_to_proto;
 /// Valid Heat constraint names, listed so that they are not reported as typos when no provider
 /// checks them.
 ///
-/// Two kinds of names are needed: those without a service prefix such as `nova.`, and those of
-/// services that a provider may support only in part.
+/// The list is not complete, because a name with an unknown service prefix never counts as a typo.
+/// That leaves names without a prefix, and names of services that a provider may support only in
+/// part.
 const HEAT_CONSTRAINTS: &str = "cron_expression expiration iso_8601 json_string test_constr timezone \
     barbican.container barbican.secret designate.zone keystone.domain keystone.group \
     keystone.project keystone.region keystone.role keystone.service keystone.user \

@@ -18,16 +18,18 @@ pub struct ExportedState {
     pub(crate) imports: Vec<v1::Import>,
     /// The `resource_data` of each completed resource, as a JSON object.
     pub(crate) resource_data: BTreeMap<String, Bytes>,
-    /// The members of each exported group, encoded as hidden stack parameters. Anneal normally
-    /// stores group state in this form, so the compiler treats the values as those of a previous
-    /// revision.
+    /// The membership of each resource group in the exported stack, encoded as hidden stack
+    /// parameters.
+    ///
+    /// Anneal uses the same encoding to carry group state between revisions, so the compiler can
+    /// treat the exported stack as the previous revision.
     pub(crate) groups: ParameterValues,
     /// The state file whose objects a Terraform configuration imports.
     pub terraform_state: Option<Bytes>,
 }
 
 impl ExportedState {
-    /// Collects the state of `resources`, which `template` declares.
+    /// Collects the state of an exported stack from its `template` and `resources`.
     pub(super) fn collect(template: &Value, resources: &Map<String, Value>) -> Self {
         let mut state = Self::default();
         for (name, resource) in resources {
@@ -36,7 +38,8 @@ impl ExportedState {
         state
     }
 
-    /// Collects the resource `name` of a stack, and stores its state under `path`.
+    /// Records the state of one exported `resource` under `path`. `name` is the resource's key in
+    /// `template`.
     fn collect_resource(
         &mut self,
         path: String,
@@ -104,9 +107,9 @@ impl ExportedState {
     /// Infers a group's size property, such as `count`, from its exported `members`, and stores the
     /// value for the compiler.
     ///
-    /// If the property refers to another resource, its value is unknown in the first revision.
-    /// Without the stored value, the group would start empty, and its members would later be
-    /// created instead of adopted.
+    /// If the property refers to another resource, the compiler cannot evaluate the property at
+    /// import time. The group would then start empty, and later create new members instead of
+    /// adopting the existing members.
     fn resolve_size(
         &mut self,
         path: &str,
@@ -140,8 +143,8 @@ impl ExportedState {
     }
 }
 
-/// Returns the names of `members` in the order of the nested stack's template, in which Heat lists
-/// the members of a scaling group by age.
+/// Returns the names of a scaling group's `members`, oldest first. Heat lists the members in that
+/// order in the group's nested `template`.
 fn oldest_first(template: &Value, members: &Map<String, Value>) -> Vec<String> {
     let declared = template["resources"].as_object().into_iter().flatten();
     let positions: BTreeMap<&String, usize> = declared.map(|(name, _)| name).zip(0..).collect();

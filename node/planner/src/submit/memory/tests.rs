@@ -174,8 +174,8 @@ async fn growing_claim_fails_with_a_reason() {
             refused
         })
     });
-    // Allocation must fail before free memory runs out: the pool keeps 175 MiB free for other work,
-    // and a claim reserves an eighth more than it uses.
+    // Allocation fails well before memory runs out, for two reasons. The pool keeps 175 MiB free
+    // for other work, and a submission reserves 12.5% more memory than it has allocated.
     let stopped_at = grown
         .await
         .unwrap()

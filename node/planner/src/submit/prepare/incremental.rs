@@ -23,8 +23,9 @@ pub(crate) struct CachedIndex {
     catalog: Arc<MapCatalog>,
 }
 
-/// Settings that affect how compiled resources become definitions. The template compiler does not
-/// see these settings, so they must be compared separately before a cached index is used.
+/// Settings that affect how compiled resources become definitions. Incremental compilation is valid
+/// only if these settings are unchanged. The template compiler does not see them, so they are
+/// compared separately.
 #[derive(PartialEq)]
 pub(super) struct Settings {
     feature_level: u32,
@@ -63,8 +64,8 @@ impl Compiler {
         is_usable.then(|| Arc::clone(&cached.index))
     }
 
-    /// Caches `index` for the stack's next compilation. The index is used only if `difference` is
-    /// actually applied to `base`.
+    /// Caches `index` so that the stack's next compilation can be incremental. The cache entry
+    /// becomes valid only once `difference` is applied to `base`.
     pub(super) fn offer_index(
         &self,
         header: &v1::SubmitHeader,

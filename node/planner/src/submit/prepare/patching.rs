@@ -115,8 +115,8 @@ impl Compiler {
         self.recompile_with_patch(stored, current_stack, before, environment, &patch)
     }
 
-    /// Applies `patch` to the stored source and recompiles it, using `before` as the previous
-    /// revision's parameter values.
+    /// Applies `patch` to the stack's stored source and compiles the result. `before` holds the
+    /// previous revision's parameter values.
     pub(crate) fn recompile_with_patch(
         &self,
         stored: &dyn StackReader,

@@ -120,8 +120,8 @@ impl Compiler {
         (count >= MIN_INDEXED_RESOURCES && self.limits.memory.grants(bytes)).then_some(layout)
     }
 
-    /// Hashes the submitted inputs that can affect any resource. Resource schemas and limits need
-    /// not be hashed, because an index is used only by the `Compiler` that built it.
+    /// Hashes the submitted inputs that can affect any resource. Resource schemas and limits are
+    /// left out, because only hashes from the same `Compiler` are compared.
     fn hash_inputs(
         &self,
         hasher: &RandomState,
@@ -146,11 +146,11 @@ impl Resubmission<'_> {
         &self.selection
     }
 
-    /// Builds the index with which the next submission can skip unchanged resources.
+    /// Indexes the template, so that the next submission can skip unchanged resources.
     ///
-    /// Returns `Some(self)` if the current compilation also skipped resources. In that case
-    /// `declared` is incomplete, and must be compared with the stored stack through
-    /// [`Self::difference`].
+    /// Returns `None` after a full compilation, and `Some(self)` after an incremental compilation.
+    /// In the latter case, `declared` omits the unchanged resources, so the caller must use
+    /// [`Self::difference`] to compute the changes.
     pub(super) fn record(
         &self,
         declared: &StackDeclaration,
@@ -161,10 +161,12 @@ impl Resubmission<'_> {
         self.selection.is_partial().then_some(self)
     }
 
-    /// Returns the difference between the stored stack and the whole template.
+    /// Compares the stored stack with the submitted template, allowing for the unchanged resources
+    /// that `declared` omits.
     ///
     /// # Errors
-    /// Returns an error if only a full compilation can determine the result.
+    ///
+    /// Returns an error if the result cannot be determined without compiling every resource.
     pub(super) fn difference(
         &self,
         stored: &dyn StackReader,

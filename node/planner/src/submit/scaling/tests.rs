@@ -1,6 +1,6 @@
 use super::*;
 
-/// A fake record of when a group's members changed. Behaves as if the stack never converged between
+/// A fake history of changes to a group's members. The history has no `Converged` events between
 /// the changes.
 #[derive(Default)]
 struct History {
@@ -71,7 +71,8 @@ fn group(size: u64) -> ParameterValues {
     ParameterValues::from([("$group.group".to_owned(), value)])
 }
 
-/// Returns the size after the signals, or `None` if all are ignored.
+/// Applies the signals in `policies` and returns the group's new size, or `None` if every signal is
+/// ignored.
 fn size(policies: &[Policy], values: &ParameterValues, history: &History) -> Option<u64> {
     let accepted = accept(policies, values, history, 2).unwrap()?;
     for values in [&accepted.scaled, &accepted.processed] {
@@ -81,8 +82,8 @@ fn size(policies: &[Policy], values: &ParameterValues, history: &History) -> Opt
     Some(Scale::of(&accepted.scaled, "group").unwrap().size)
 }
 
-/// Returns the parameter values after a signal to `up`, at index 7 and time 0, has grown the group
-/// from 1 to 2 members.
+/// Grows the group from 1 to 2 members, and returns the resulting parameter values. The `up` policy
+/// receives its signal at log index 7 and time 0.
 fn grown(up: &Value, down: &Value) -> ParameterValues {
     let policies = [policy("up", up, &[(7, 0)]), policy("down", down, &[])];
     let accepted = accept(&policies, &group(1), &History::default(), 2);

@@ -17,7 +17,8 @@ pub(super) const CHOICES: &str = "count removed member input batches settings re
 
 const NONE: &str = "OS::Heat::None";
 const GROUP: &str = "OS::Heat::ResourceGroup";
-/// The tests make this type depend implicitly on every [`ANCHOR`] with the same `value`.
+/// In these tests, a resource of this type depends implicitly on every [`ANCHOR`] resource with an
+/// equal `value` property.
 pub(super) const FOLLOWER: &str = "OS::Heat::TestResource";
 pub(super) const ANCHOR: &str = "OS::Heat::Value";
 
@@ -57,8 +58,8 @@ impl Model {
     }
 
     fn group(&self) -> Value {
-        // The compiler handles group members in blocks of 64. Skip indices 3 to 61, so that even a
-        // small group spans two blocks.
+        // The compiler handles group members in blocks of 64 indices. Exclude indices 3 to 61, so
+        // that even a small group reaches the second block: 0, 1, 2, 62, 63, 64 and so on.
         let mut removed: Vec<Value> = (3..62).map(Value::from).collect();
         removed.push(self.pick("removed", json!([3, 1, 63, 64])));
         let batch = self.pick(

@@ -1,4 +1,5 @@
-//! Prepares every change twice: with the cached index, and with an empty cache.
+//! Tests that incremental and full compilation agree, by preparing every change both with and
+//! without the cache.
 
 use anneal_definition::{ComesAfter, Files, Limits, SourceText, nested::Scale};
 use anneal_provider::Companion;
@@ -20,7 +21,7 @@ struct Stack {
     store: FakeStore,
     runtime: Runtime,
     is_heat: bool,
-    /// Number of stored rows that the last incremental preparation read. Each compiled resource
+    /// Number of stored rows read during the last incremental compilation. Each compiled resource
     /// causes a read, so a low count shows that resources were skipped.
     rows_read: usize,
 }
@@ -118,7 +119,8 @@ impl Stack {
         })
     }
 
-    /// Applies a change, and returns the numbers of set and removed resources.
+    /// Applies a change. Returns how many resources were added or updated, and how many were
+    /// removed.
     fn apply(&mut self, change: impl FnOnce(&mut Self) -> Prepared) -> Option<(usize, usize)> {
         let difference = change(self).ok()?;
         let counts = (difference.set.len(), difference.remove.len());
@@ -195,8 +197,8 @@ fn every_single_edit_agrees_with_a_full_compilation() {
         let mut next = model.clone();
         next.0.insert(choice, value);
         if sources.insert((next.root(), next.environment(), next.files())) {
-            // Resubmit the base model before each edit, so that every edit starts from the same
-            // cached index. Even an edit that changes no resource replaces the index.
+            // Reset the compilation cache by resubmitting the unedited template. Every edit
+            // replaces the cache entry, even if no resource changes.
             stack.update(&model).unwrap();
             skipping += usize::from(stack.update(&next).is_ok() && stack.rows_read < total);
         }
@@ -208,7 +210,8 @@ fn every_single_edit_agrees_with_a_full_compilation() {
     );
 }
 
-/// Returns a template with two groups and a nested template, all of which use the model's files.
+/// Returns a template with two groups and a nested template. All three reference template files
+/// from `Model::files`.
 fn large(count: usize, capacity: usize) -> String {
     let member = json!({ "type": "other.yaml" });
     let resources = json!({
@@ -241,8 +244,8 @@ fn resize_compiles_and_compares_a_single_block() {
     assert_eq!(stack.apply(|it| update(it, 701)), Some((2, 0)));
     assert!(stack.rows_read < block, "{}", stack.rows_read);
 
-    // Allow two extra pages of reads for a patch. A patch loads the stored source, which reads one
-    // page for each of the two groups.
+    // A patch also loads the stack's stored source, which reads up to `PAGE` rows per group. The
+    // template has two groups, so allow `2 * PAGE` extra rows.
     let patch = json!({ "parameters": { "count": 702 } }).to_string();
     let patched = stack.apply(|it| it.submit(v1::Verb::Patch, patch, &model));
     assert_eq!(patched, Some((2, 0)));

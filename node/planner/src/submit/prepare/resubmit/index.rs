@@ -5,8 +5,10 @@ use std::hash::RandomState;
 
 use anneal_statemachine::{digest::Digest, id::Text};
 
-/// Describes each resource of a template, in source order. Takes 17 bytes and the name for each
-/// resource, and 4 bytes for each dependency.
+/// A compact summary of a template's resources in source order, used to detect which resources a
+/// later submission changes.
+///
+/// Memory usage per resource is 17 bytes, plus the length of the name, plus 4 bytes per dependency.
 #[derive(Debug, Default)]
 pub(crate) struct SourceIndex {
     /// The randomly keyed hasher for all hashes in this index. 64 bits suffice: a hash never leaves

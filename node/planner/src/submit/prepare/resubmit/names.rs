@@ -19,8 +19,8 @@ pub(super) struct NameTable {
 impl NameTable {
     pub(super) fn new(entries: &[SourceEntry<'_>], indices: impl Iterator<Item = usize>) -> Self {
         let hasher = RandomState::new();
-        // Hash all names before inserting any. The insertion loop is then short enough for the CPU
-        // to overlap its cache misses.
+        // Hash all names before inserting any. With no hashing between insertions, the CPU can
+        // fetch several table slots from memory in parallel.
         let hashed = indices.map(|at| (hasher.hash_one(entries[at].name) as u32, at as u32));
         let hashed = Vec::from_iter(hashed);
         let mut table = Self {

@@ -17,12 +17,12 @@ use super::index::{IndexedResource, SourceIndex};
 use super::names::NameTable;
 use crate::submit::difference::StackDeclaration;
 
-/// Records which resources of a resubmitted template must be compiled, and which can be skipped
-/// because they match the index of the previous template.
+/// Records which resources of a resubmitted template must be compiled, and which can be skipped as
+/// unchanged.
 pub(super) struct Selection<'a> {
     pub(super) layout: &'a SourceLayout<'a>,
     previous: &'a SourceIndex,
-    /// The resources to compile, as ascending indices into the layout's entries.
+    /// The resources to compile, as ascending indices into `layout.entries`.
     pub(super) included: Vec<usize>,
     /// The sorted names of the resources that the previous template declared and the new template
     /// does not.
@@ -38,14 +38,16 @@ pub(super) struct Selection<'a> {
     /// many changes never look up a skipped resource.
     all_by_name: OnceCell<NameTable>,
     /// Hash of the template sections that can affect every resource, such as parameters and
-    /// conditions. Set once parsing has confirmed the resource boundaries in `layout`.
+    /// conditions. Set once the parser has confirmed that `layout` splits the source into resources
+    /// correctly.
     shared: Cell<Option<u64>>,
     pinned: RefCell<Vec<Position>>,
 }
 
 impl<'a> Selection<'a> {
-    /// Selects the resources in `layout` to compile, leaving out those that are unchanged since the
-    /// template that `previous` describes. If `previous` is empty, all resources are selected.
+    /// Selects the resources in `layout` to compile, skipping unchanged resources. `previous` is
+    /// the index of the last submitted template. If `previous` is empty, all resources are
+    /// selected.
     pub(super) fn new(layout: &'a SourceLayout<'a>, previous: &'a SourceIndex) -> Self {
         let entries = &layout.entries;
         let mut this = Self {

@@ -47,7 +47,7 @@ impl Stack {
         stack
     }
 
-    /// Prepares `template`, and asserts that a full compilation has the same result.
+    /// Compiles `template` incrementally, and asserts that a full compilation has the same result.
     fn preview(&self, template: &Template) -> Prepared {
         let submission = template.submission();
         // Count the memory requests to measure how much was compiled. The compiler makes a request

@@ -11,7 +11,8 @@ use crate::submit::{Claim, ReceivedSubmission, SubmittedFile};
 pub(super) const NONE: &str = "OS::Heat::None";
 pub(super) const VALUE: &str = "OS::Heat::Value";
 pub(super) const SIZE: usize = MIN_INDEXED_RESOURCES + 10;
-/// Random edits choose among this many names, so that they often interact.
+/// Number of resource names that random edits choose from. Kept small so that edits often affect
+/// the same resources.
 pub(super) const EDITED_NAMES: usize = 10;
 
 #[derive(Clone, Copy, Debug, PartialEq)]
