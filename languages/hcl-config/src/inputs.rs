@@ -26,7 +26,8 @@ pub enum InputSource {
     Flag { name: String, text: String },
 }
 
-/// The value of a root variable. The value is unmarked, and not yet converted to the type.
+/// The value supplied for a root variable. The value is not yet converted to the variable's
+/// declared type, or marked as sensitive or ephemeral.
 #[derive(Clone, Debug)]
 pub struct InputValue {
     pub value: Value,
@@ -147,8 +148,8 @@ fn read_file(file: &Source, diagnostics: &mut Diagnostics) -> Vec<(Name, Assignm
         .collect()
 }
 
-/// Replaces the diagnostic's span with a location in its summary, so that no source line is
-/// printed. A variable definitions file may contain secrets.
+/// Removes the diagnostic's span, and prefixes the summary with the file position instead. A span
+/// would print the source line, and a `.tfvars` file may contain secrets.
 fn without_excerpt(mut diagnostic: Diagnostic) -> Diagnostic {
     if let Some(span) = diagnostic.span.take() {
         diagnostic.summary = format!("{span}: {}", diagnostic.summary).into();

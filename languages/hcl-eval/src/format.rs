@@ -5,8 +5,8 @@ use anneal_hcl_value::{Data, Type, Value};
 const VALUE_INDENT: usize = 2;
 const TYPE_INDENT: usize = 4;
 
-/// Formats a value as `tofu console` does, with marked parts masked. A string with control
-/// characters is always quoted, so that the result is safe to print on a terminal.
+/// Formats a value as `tofu console` does, hiding sensitive and ephemeral parts. A string with
+/// control characters is always quoted, so that the result is safe to print on a terminal.
 pub fn format_value(value: &Value) -> String {
     let mut out = String::new();
     write_value(&mut out, value, 0);

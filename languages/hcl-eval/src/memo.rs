@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use anneal_hcl_syntax::{Expr, Traversal};
 use anneal_hcl_value::Value;
 
-/// Maximum [`Value::size`] of a string that is compared by content: about 256 bytes.
+/// Strings up to this [`Value::size`] are compared by content. A size of 8 corresponds to about 256
+/// bytes.
 const MAX_COMPARED_SIZE: usize = 8;
 
 /// The latest results of expensive subexpressions.
@@ -31,9 +32,10 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
-    /// Returns whether `inputs` match the stored inputs. Values are compared by identity, which
-    /// takes constant time. Short strings are compared by content, because a scope builds strings
-    /// such as `path.module` again for each lookup.
+    /// Returns whether `inputs` match the stored inputs.
+    ///
+    /// Values are compared by pointer, which takes constant time. Short strings are also compared
+    /// by content, because values such as `path.module` are allocated again on each lookup.
     pub(crate) fn has_inputs(&self, inputs: &[Value]) -> bool {
         self.inputs.iter().zip(inputs).all(|(old, new)| {
             let is_shared = std::ptr::eq(old.data(), new.data()) && old.marks() == new.marks();

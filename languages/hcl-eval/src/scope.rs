@@ -9,17 +9,19 @@ use crate::memo::Memo;
 /// The environment in which an expression is evaluated. Resolves references such as `var.x`, and
 /// gives functions access to files, the time and randomness.
 pub trait Scope {
-    /// Resolves the leading names of `traversal`. The evaluator applies the remaining steps.
+    /// Resolves a prefix of `traversal`, and returns its value and the number of steps consumed.
+    /// The evaluator applies the remaining steps.
     ///
-    /// For `aws_x.y[3].id`, a scope may return the whole resource and consume a single step, or
-    /// return the instance and consume two. Indexing a value does not copy its other elements, so
-    /// a cached value of the whole resource also serves `aws_x.y[count.index]` in constant time.
+    /// For example, `aws_x.y[3].id` has the steps `.y`, `[3]` and `.id`. A scope may resolve
+    /// `aws_x.y` (one step) or `aws_x.y[3]` (two steps). Returning a cached value of the whole
+    /// resource is cheap, because indexing takes constant time.
     ///
-    /// Neither `try`, `can` nor an untaken branch hides an error from this method. For a missing
-    /// instance or output, which they must hide, consume fewer steps and let the evaluator fail.
+    /// An error from this method is always reported, even inside `try`, `can` or an untaken branch.
+    /// A missing instance or output must remain catchable. In that case, resolve a shorter prefix,
+    /// and let the evaluator fail on the next step.
     fn resolve(&self, traversal: &Traversal) -> Result<Resolved, Diagnostic>;
 
-    /// Returns the files, time and randomness that functions use.
+    /// Returns the `Host` through which functions access files, the clock and random numbers.
     fn host(&self) -> &dyn Host {
         &NoHost
     }
@@ -50,7 +52,8 @@ pub trait Scope {
 #[derive(Clone, Debug)]
 pub struct Resolved {
     pub value: Value,
-    /// Number of steps after the root name that `value` accounts for: 1 for `var.v`.
+    /// Number of traversal steps that were resolved, not counting the root name. Resolving `var.v`
+    /// consumes one step, `.v`.
     pub consumed: usize,
 }
 
@@ -64,7 +67,8 @@ pub struct ProviderFunction<'a> {
 }
 
 impl<'a> ProviderFunction<'a> {
-    /// Splits the name of a call, or returns `None` if the name is not a provider function's.
+    /// Parses a function name such as `provider::aws::arn_parse`. Returns `None` if `name` does not
+    /// refer to a provider function.
     pub fn parse(name: &'a str) -> Option<Self> {
         let parts: Vec<_> = name.strip_prefix("provider::")?.split("::").collect();
         let (provider, alias, name) = match parts[..] {
@@ -85,11 +89,12 @@ impl<'a> ProviderFunction<'a> {
 pub enum ProviderCallError {
     /// The provider or function does not exist or cannot be reached. `try` does not hide this.
     Unavailable(Diagnostic),
-    /// The function rejected the call. `try` hides this.
+    /// The function rejected the call. HCL's `try` can catch this error.
     Failed(anneal_hcl_functions::Error),
 }
 
-/// A scope without names, in which functions use the given host.
+/// A scope in which every reference is an error. Functions can still be called, and use the given
+/// `Host` for I/O.
 #[derive(Clone, Copy)]
 pub struct EmptyScope<'a>(pub &'a dyn Host);
 

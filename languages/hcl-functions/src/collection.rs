@@ -34,7 +34,7 @@ fn removed(name: &'static str, advice: &'static str) -> Function {
         .variadic(candidate("vals"))
 }
 
-/// Creates a parameter that also accepts null and unknown values of any type.
+/// Creates a parameter that accepts values of any type, including null and unknown values.
 fn candidate(name: &'static str) -> Param {
     Param::any(name)
         .allow_null()

@@ -1,4 +1,4 @@
-//! Functions that change the type or the marks of a value.
+//! Functions that change a value's type or its marks, such as sensitivity.
 
 use anneal_definition::budget;
 use anneal_hcl_value::{Marks, Type, Value, convert};

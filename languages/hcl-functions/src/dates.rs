@@ -31,7 +31,8 @@ const WEEKDAYS: [&str; 7] = [
     "Friday",
     "Saturday",
 ];
-/// Digits of a fraction in a duration that can affect the number of nanoseconds.
+/// Number of digits after the decimal point that are significant when a duration is converted to
+/// nanoseconds.
 const FRACTION_DIGITS: usize = 18;
 
 pub(crate) fn functions() -> Vec<Function> {

@@ -10,9 +10,11 @@ pub type Result<T> = std::result::Result<T, Error>;
 
 /// Explains why a function call failed.
 ///
-/// The message is a lowercase phrase without the names of the function and the parameter; see
-/// [`Function::explain`](crate::Function::explain). If any argument is marked, a formatted message
-/// is withheld because it might quote the argument. A `&'static str` message is always shown.
+/// The message is a lowercase phrase. [`Function::explain`](crate::Function::explain) adds the
+/// function and parameter names.
+///
+/// If any argument is sensitive or ephemeral, a message built at run time is hidden, because it
+/// might quote the argument. A `&'static str` message is always shown.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Error {
     /// The part of the call that is at fault.

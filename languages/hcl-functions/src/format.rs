@@ -9,7 +9,7 @@ use crate::error::{Error, Result};
 use crate::function::{Function, Param};
 use crate::output::{self, graphemes};
 
-/// Maximum width, precision and argument index in a verb.
+/// Maximum width, precision and argument index in a format specifier ("verb"), such as `%8.2f`.
 const MAX_VERB_NUMBER: usize = 1_000_000;
 
 pub(crate) fn functions() -> Vec<Function> {
@@ -135,7 +135,8 @@ struct Verb<'a> {
 }
 
 impl<'a> Verb<'a> {
-    /// Consumes a verb from the text after a percent sign.
+    /// Parses a format specifier, such as `%8.2f`, and advances `rest` past it. `rest` starts after
+    /// the percent sign.
     fn parse(rest: &mut &'a str) -> Result<Self> {
         let malformed =
             || Error::new("a verb is incomplete or malformed; write `%%` for a percent sign");

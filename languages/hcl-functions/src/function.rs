@@ -84,8 +84,9 @@ impl Param {
         self
     }
 
-    /// Passes the argument to the body with its marks, which the body must then propagate. By
-    /// default, marks are removed from the argument and added to the result.
+    /// Keeps marks, such as sensitivity, on the argument. The function's implementation must then
+    /// propagate them itself. By default, marks are removed from the argument and added to the
+    /// result.
     #[must_use]
     pub fn allow_marked(mut self) -> Self {
         self.allow_marked = true;
@@ -176,7 +177,8 @@ impl Function {
         self.params.get(index).or(self.variadic.as_ref())
     }
 
-    /// Describes an error of this function in a phrase that names the function and the parameter.
+    /// Formats `error` for the user, adding the name of this function and of the invalid parameter,
+    /// if any.
     pub fn explain(&self, error: &Error) -> String {
         let name = &self.name;
         match error.kind {

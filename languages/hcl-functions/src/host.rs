@@ -1,9 +1,9 @@
 //! The effects that functions depend on: files, paths, time and randomness.
 
-/// Provides the effects of the functions that are not pure.
+/// Gives impure functions access to the file system, the clock and random numbers.
 ///
-/// Paths arrive as written in the configuration, except that a leading `~` is already expanded.
-/// A relative path is relative to the host's working directory. Errors are short reasons such as
+/// Paths arrive as written in the configuration, except that a leading `~` is already expanded. A
+/// relative path is relative to the host's working directory. Errors are short reasons such as
 /// `permission denied`; the caller adds the path.
 pub trait Host {
     /// Returns the contents of a regular file, or `None` if nothing exists at `path`.
@@ -47,7 +47,8 @@ pub enum FileKind {
     Other,
 }
 
-/// A host without a file system, for which time and randomness are unknown.
+/// A `Host` that performs no I/O. File access fails, and functions that need the time or random
+/// numbers return unknown values.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct NoHost;
 

@@ -63,7 +63,7 @@ pub(crate) fn charge_parsing(bytes: usize) -> Result<()> {
     Ok(budget::spend(bytes / PARSED_BYTES_PER_STEP)?)
 }
 
-/// Splits `text` into the characters that a reader perceives, and charges for the work.
+/// Splits `text` into grapheme clusters, and charges the work to the evaluation budget.
 pub(crate) fn graphemes(text: &str) -> Result<impl DoubleEndedIterator<Item = &str> + Clone> {
     charge_parsing(text.len())?;
     Ok(text.graphemes(true))

@@ -77,9 +77,11 @@ impl Plan {
         !self.deferred.contains_key(block) && self.coverage.includes(block)
     }
 
-    /// Like [`Self::covers`], but for a single instance in the configuration or the state. An
-    /// instance is also excluded if the targets select only other instances of its block, or if the
-    /// instance would move to a deferred block.
+    /// Like [`Self::covers`], but for a single instance in the configuration or the state.
+    ///
+    /// A plan can cover a block without covering all its instances. `-target` may select only some
+    /// of them. An instance is also left out if its address is due to change, as with `moved`, and
+    /// the destination block is deferred.
     pub fn covers_instance(&self, address: &InstanceAddress) -> bool {
         !self.deferred.contains_key(&address.config_resource())
             && self.coverage.includes_instance(address)
@@ -113,7 +115,8 @@ impl Plan {
             .retain(|it, _| !is_deferred(&it.resource.instance(&it.module, InstanceKey::None)));
     }
 
-    /// Returns whether applying the plan would change an object, an address or an output.
+    /// Returns whether applying the plan would change, move or import an object, or change an
+    /// output.
     pub fn has_changes(&self) -> bool {
         let changes = |change: &ResourceChange| {
             !matches!(change.action, Action::NoOp | Action::Open)
@@ -240,7 +243,7 @@ pub struct OutputChange {
     pub after: Value,
 }
 
-/// The results of the conditions of a block, for each of the block's instances.
+/// Records, for each instance of a block, whether its conditions passed.
 #[derive(Clone, Debug)]
 pub struct CheckResult {
     pub kind: CheckKind,
@@ -266,7 +269,7 @@ pub enum CheckKind {
     Variable,
 }
 
-/// The result of the conditions of a single instance.
+/// Records whether the conditions of a single instance passed.
 #[derive(Clone, Debug)]
 pub struct InstanceCheck {
     pub address: String,
@@ -275,7 +278,7 @@ pub struct InstanceCheck {
     pub messages: Vec<String>,
 }
 
-/// The result of a condition, from best to worst.
+/// The result of checking a condition. Variants are ordered from best to worst.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CheckStatus {
     Pass,

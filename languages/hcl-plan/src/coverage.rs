@@ -19,13 +19,13 @@ pub enum DeferralReason {
     /// The block's provider configuration has values that are not known yet. Holds the address of
     /// that configuration.
     UnknownProvider(String),
-    /// An argument is not known yet, and its expression cannot be left for the apply. An example is
-    /// a call of `file` with an unknown path.
+    /// An argument is not known yet, and its expression can only be evaluated during planning. An
+    /// example is a call of `file` with an unknown path.
     UnknownValue,
-    /// The block depends on this deferred block.
+    /// A dependency of the block is itself deferred. Holds the dependency's address.
     Dependency(ConfigResource),
-    /// The block was removed from the configuration, but its objects cannot be deleted yet. An
-    /// object of the given deferred block still depends on them.
+    /// The block was removed from the configuration, but cannot be deleted yet because a deferred
+    /// resource still depends on it. Holds that resource's address.
     Dependent(ConfigResource),
 }
 
@@ -57,8 +57,8 @@ pub struct Coverage {
     /// The blocks that `-target` includes indirectly, with all their instances. These are the
     /// dependencies of the targets or, in a destroy plan, their dependents.
     pub(crate) related: BTreeSet<ConfigResource>,
-    /// The old addresses of objects that would move to a deferred block. These objects stay at
-    /// their old addresses, and are left out of this plan.
+    /// The current addresses of objects whose move is postponed because the destination block is
+    /// deferred. These objects are left out of this plan.
     pub(crate) unmoved: BTreeSet<InstanceAddress>,
 }
 

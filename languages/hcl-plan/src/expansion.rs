@@ -131,7 +131,8 @@ fn enabled(value: &Value) -> Result<Expansion, String> {
     Ok((flag.as_bool()).map(|flag| Vec::from_iter(flag.then(Item::default))))
 }
 
-/// Combines the values of all instances into the value of a reference to the whole block.
+/// Combines a block's instances into the value that a reference such as `aws_vpc.a` evaluates to: a
+/// tuple for `count`, an object for `for_each`, and otherwise the only instance or null.
 pub(crate) fn collect<'k>(
     repetition: &Repetition,
     instances: impl IntoIterator<Item = (&'k InstanceKey, Value)>,

@@ -18,7 +18,7 @@ use anneal_hcl_value::Value;
 /// interior: the blocks that the rest of the configuration does not depend on.
 ///
 /// Skipped blocks are not evaluated, and their objects are absent from the prior state. After
-/// planning, the caller must verify that they are unchanged, or else discard the plan.
+/// planning, the caller must verify that everything skipped is unchanged, or else discard the plan.
 #[derive(Clone, Debug, Default)]
 pub struct Omitted {
     pub modules: BTreeSet<ModuleInstance>,
@@ -33,19 +33,19 @@ pub struct Omitted {
 /// resource. See the module documentation.
 #[derive(Clone, Debug, Default)]
 pub struct Interior {
-    /// The resource blocks in this interior, each mapped to the provider configuration that the
-    /// block uses.
+    /// Maps each skippable resource block to its provider configuration.
     pub blocks: BTreeMap<ResourceAddress, ProviderConfigAddress>,
-    /// The external values that the interior reads, such as module variables, for each module
-    /// instance. Includes the instances that this plan skipped.
+    /// For each module instance, the values that the skippable blocks depend on, such as module
+    /// variables. Includes the instances that this plan skipped.
     pub inputs: Vec<(ModuleInstance, Vec<Input>)>,
-    /// The module instances whose interior may have changed. In each, the planner had to call a
-    /// provider for at least one resource in `blocks`.
+    /// The module instances in which a resource in `blocks` may have changed. A resource counts as
+    /// possibly changed if the planner had to call its provider.
     pub unsettled: BTreeSet<ModuleInstance>,
 }
 
-/// A value that an `Interior` reads from outside, such as a module variable. An incremental plan
-/// may skip the interior only if all such values are unchanged.
+/// A value that a module's skippable blocks (its `Interior`) use but do not define, such as a
+/// module variable. An incremental plan may skip those blocks only if all their inputs are
+/// unchanged.
 #[derive(Clone, Debug)]
 pub struct Input {
     /// The module instance that declares the input value. Usually this is the instance that reads

@@ -24,13 +24,13 @@ pub(crate) struct Refactorings<'a> {
     /// Each `moved` block with the path of its module. The blocks of child modules come before
     /// those of their parents.
     moved: Vec<(&'a ModulePath, &'a Moved)>,
-    /// The blocks that a `moved` block names in `from` or `to`. Adding or removing `count` normally
-    /// moves an object between `a.b` and `a.b[0]` automatically. These blocks are exempt.
+    /// The blocks named in the `from` or `to` of any `moved` block. Implicit moves are disabled for
+    /// them: adding or removing `count` does not move an object between `a.b` and `a.b[0]`.
     mentioned: BTreeSet<Declaration>,
     removed: BTreeMap<Declaration, &'a Removed>,
 }
 
-/// A managed object at its address after all moves.
+/// A managed object from the state, with its previous address if the object was moved.
 pub(crate) struct MovedObject {
     pub(crate) object: StateObject,
     pub(crate) previous_address: Option<InstanceAddress>,
@@ -90,7 +90,8 @@ impl<'a> Refactorings<'a> {
         removed.is_some_and(|removed| !removed.destroy)
     }
 
-    /// Returns the managed objects of `state` at their new addresses.
+    /// Applies all moves to the managed objects of `state`, and returns the objects keyed by their
+    /// resulting addresses.
     pub(crate) fn apply(
         &self,
         state: &State,
@@ -221,8 +222,8 @@ fn last_key(target: &Target) -> &InstanceKey {
     }
 }
 
-/// Returns whether neither address of a `moved` block ends in an instance key. Such a block moves
-/// all instances, and each instance keeps its key.
+/// Returns whether a `moved` block moves all instances, keeping their keys. This is the case if
+/// neither `from` nor `to` ends in an instance key.
 fn moves_all_instances(moved: &Moved) -> bool {
     last_key(&moved.from).is_none() && last_key(&moved.to).is_none()
 }

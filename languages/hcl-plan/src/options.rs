@@ -41,9 +41,9 @@ pub struct Options {
     /// Defers the blocks whose instances or providers are unknown until other changes are applied.
     /// See [`Plan::deferred`](crate::Plan::deferred).
     pub allow_deferral: bool,
-    /// If set, reports which stored objects are up to date, so that the plan can skip provider
-    /// calls. An up-to-date object with an unchanged configuration needs no calls. An up-to-date
-    /// object that will be deleted needs no refresh.
+    /// An optional lookup that tells the planner which stored objects are up to date. Such an
+    /// object needs no provider calls if its configuration is unchanged, and no refresh before a
+    /// deletion.
     pub applied: Option<Arc<dyn AppliedConfigs>>,
     /// If set, enables incremental planning, and lists the module instances that the caller expects
     /// to be unchanged. The plan skips the blocks in those instances that nothing else depends on,

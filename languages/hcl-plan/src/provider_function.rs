@@ -12,7 +12,7 @@ use crate::catalog::unavailable;
 use crate::providers::Providers;
 
 /// Calls a function of a provider that `module` requires, or of the built-in provider. The result
-/// has the marks of all arguments.
+/// inherits the marks, such as sensitivity, of all arguments.
 pub fn call_provider_function(
     providers: &dyn Providers,
     module: &Module,
@@ -45,8 +45,8 @@ pub fn call_provider_function(
         })
 }
 
-/// Converts and unmarks the arguments of a provider function. Returns `None` if an unknown argument
-/// makes the result unknown.
+/// Converts the arguments of a provider function to the parameter types, and strips marks such as
+/// sensitivity. Returns `None` if an unknown argument makes the result unknown.
 fn prepare(schema: &FunctionSchema, arguments: &[Value]) -> Result<Option<Vec<Value>>, Error> {
     let wrong_count = || Error {
         kind: ErrorKind::Arity,

@@ -10,11 +10,11 @@ use anneal_hcl_syntax::Severity;
 use anneal_hcl_value::schema::{FunctionSchema, Schema};
 use anneal_hcl_value::{Path, Value};
 
-/// Blocking access to provider plugins. The built-in provider is never requested.
+/// Blocking access to provider plugins. These methods are never called for the built-in provider.
 ///
 /// Methods that take a slice return a response for each request, in the same order. The requests of
 /// a batch are independent, so an implementation may run them concurrently. Values in requests and
-/// responses carry no marks.
+/// responses carry no marks, such as sensitivity.
 pub trait Providers {
     /// Returns the schema of the provider's configuration, or why the provider is unavailable.
     fn provider_schema(&self, provider: &ProviderAddress) -> Result<Arc<Schema>, String>;
@@ -186,8 +186,9 @@ pub struct PlanRequest {
     pub address: InstanceAddress,
     /// The object's state before the change. Its value is null if the object is to be created.
     pub prior: ProviderObject,
-    /// The configuration after `ignore_changes`, or null for a deletion. If the provider does not
-    /// plan deletions, the implementation returns a null value without calling the provider.
+    /// The configuration after `ignore_changes`, or null for a deletion. If the plugin does not
+    /// support planning deletions, the `Providers` implementation returns a null value without
+    /// calling the plugin.
     pub config: Value,
     /// The `provider_meta` block of the module, if any.
     pub provider_meta: Option<Value>,

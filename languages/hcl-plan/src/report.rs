@@ -14,9 +14,8 @@ const MAX_REPEATS: usize = 5;
 /// Minimum length of a secret to mask in provider messages. Masking a shorter string would also
 /// hide parts of ordinary words.
 const MIN_MASKED_BYTES: usize = 3;
-/// Temporarily replaces each secret while a message is being redacted. Secrets are replaced one
-/// after another. This marker is too short to contain a secret, so later replacements leave it
-/// intact.
+/// Temporary placeholder for a secret while a message is being redacted. Secrets are replaced one
+/// after another, and a longer placeholder could itself match a later secret.
 const MASK: &str = "\0";
 
 /// The severity, the source location and the summary of a diagnostic.
@@ -26,8 +25,8 @@ type Identity = (Severity, Option<(String, usize)>, String);
 #[derive(Default)]
 pub(crate) struct Report {
     diagnostics: RefCell<Diagnostics>,
-    /// Groups the indexes into `diagnostics` by `Identity`, to detect repeats of the same error or
-    /// warning.
+    /// Maps each `Identity` to the positions of its entries in `diagnostics`. Used to detect
+    /// repeats of the same error or warning.
     positions: RefCell<BTreeMap<Identity, Vec<usize>>>,
     errors: Cell<usize>,
     listed_errors: Cell<usize>,
@@ -56,8 +55,8 @@ impl Report {
                 diagnostic.summary.to_string(),
             ))
             .or_default();
-        // Skip the diagnostic if it was already reported, either identically or without an address.
-        // A diagnostic without an address already covers every instance.
+        // Skip duplicates. An earlier diagnostic that names no instance address applies to all
+        // instances, so the same message for a specific instance is a duplicate too.
         let covers = |position: &usize| {
             let earlier = &diagnostics[*position];
             earlier.address.is_none() && earlier.detail == diagnostic.detail
@@ -102,7 +101,8 @@ pub(crate) fn explain(reason: &Error, value: &Value) -> String {
     }
 }
 
-/// Replaces each marked string of `value` in a provider's message, whether plain or escaped.
+/// Redacts secrets from a provider's `message`. The secrets are the sensitive or ephemeral strings
+/// in `value`, in both plain and escaped form.
 pub(crate) fn mask(mut message: String, value: &Value) -> String {
     let mut secrets = Vec::new();
     let mut pending = vec![(value, false)];

@@ -94,10 +94,10 @@ fn try_plan(
 }
 
 /// Evaluates, during the apply, a value that the plan could not store, such as a write-only
-/// argument. Managed resources take their values from the stored state.
+/// argument.
 ///
-/// Reads only the data sources and ephemeral resources that the value needs, and configures only
-/// their providers.
+/// References to managed resources are resolved from the stored state. Reads only the data sources
+/// and ephemeral resources that the value needs, and configures only their providers.
 ///
 /// # Errors
 ///
@@ -141,8 +141,8 @@ pub struct Console<'a> {
 }
 
 impl<'a> Console<'a> {
-    /// Evaluates the variables, locals and module outputs. The console is `None` if the references
-    /// form a cycle; after other errors, the failed values are unknown.
+    /// Creates a console by evaluating the variables, locals and module outputs. Returns `None` if
+    /// the references form a cycle. After any other error, the affected values are unknown.
     pub fn new(
         context: Context<'a>,
         options: &Options,

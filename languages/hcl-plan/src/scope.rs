@@ -34,8 +34,8 @@ pub(crate) struct ExpandedModule {
     /// parent.
     pub(crate) parent: Site,
     pub(crate) item: Item,
-    /// Whether an incremental plan skips the resources, locals and outputs of this module instance
-    /// that nothing else depends on. See the `interior` module.
+    /// Whether an incremental plan assumes that this module instance is unchanged. If so, the plan
+    /// skips the blocks that have no effect outside the module. See `crate::interior`.
     pub(crate) is_omitted: bool,
 }
 
@@ -46,9 +46,9 @@ pub(crate) struct Values {
     /// `calls[module][parent_instance]` is the range of `instances[module]` that the module call
     /// creates, or `None` if the instance keys are unknown.
     pub(crate) calls: Vec<Vec<Option<Range<usize>>>>,
-    /// `nodes[node][instance]` is the value of a graph node, such as a local or a resource, in an
-    /// instance of its module. For the node that represents a whole `module` block, `instance` is
-    /// an instance of the calling module instead.
+    /// The value of each graph node, such as a local or a resource, indexed as
+    /// `nodes[node][module_instance]`. The node for a whole `module` block is indexed by the
+    /// instances of the calling module.
     pub(crate) nodes: Vec<Vec<Value>>,
     /// Results of subexpressions, such as `x[*].id`, that many instances evaluate.
     memo: Memo,
@@ -128,10 +128,10 @@ pub(crate) struct InstanceScope<'a> {
     pub(crate) graph: &'a Graph<'a>,
     pub(crate) values: &'a Values,
     pub(crate) site: Site,
-    /// Supplies `count.index`, `each.key` and `each.value`. Building the graph has already verified
-    /// that a block uses these names only if the block has `count` or `for_each`.
+    /// Supplies `count.index`, `each.key` and `each.value`. Uses of these names in a block without
+    /// `count` or `for_each` were already rejected when the graph was built.
     pub(crate) item: Option<&'a Item>,
-    /// The value of `self`.
+    /// The value of the HCL name `self`.
     pub(crate) own: Option<&'a Value>,
 }
 

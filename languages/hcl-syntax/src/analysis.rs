@@ -14,7 +14,8 @@ use crate::{
 #[derive(Clone, Copy, Debug)]
 pub struct Reference<'a> {
     pub traversal: &'a Traversal,
-    /// The accessors that follow the static part, such as `[count.index].id`.
+    /// The accessors that follow `traversal`, such as `[count.index].id` in
+    /// `aws_vpc.a[count.index].id`.
     pub accessors: &'a [Accessor],
 }
 
@@ -27,7 +28,8 @@ impl Expr {
         references.map(|reference| reference.traversal).collect()
     }
 
-    /// Like [`Expr::traversals`], but with the computed indexes and splats after each traversal.
+    /// Like [`Expr::traversals`], but also returns the accessors that follow each traversal, such
+    /// as `[count.index]` or `[*].id`.
     pub fn references(&self) -> Vec<Reference<'_>> {
         let mut found = Vec::new();
         collect_references(self, &[], &mut Vec::new(), &mut found);
@@ -51,9 +53,9 @@ impl Expr {
         calls
     }
 
-    /// Returns the form to use where syntax is expected instead of a value, as in a type
-    /// constraint or `depends_on`. A JSON string is parsed as a native expression, and a bare
-    /// object key becomes a traversal. Other expressions are returned unchanged.
+    /// Prepares an expression that is inspected instead of evaluated, such as a type constraint or
+    /// a `depends_on` entry. A JSON string is parsed as a native expression, and a bare object key
+    /// becomes a traversal. Other expressions are returned unchanged.
     pub fn to_static(&self) -> Result<Expr, Diagnostic> {
         match self.origin() {
             Origin::JsonString(text) => parser::embedded_expression(text, self.span()),
@@ -62,8 +64,8 @@ impl Expr {
         }
     }
 
-    /// Returns the form to evaluate where no variables exist, as in a variable's default or a
-    /// `.tfvars.json` file. JSON strings are then literal text instead of templates.
+    /// Returns a copy in which JSON strings are literal text, without `${...}` interpolation. Used
+    /// where variables are not available, as in a variable's default or a `.tfvars.json` file.
     pub fn to_literal(&self) -> Expr {
         let kind = match (self.origin(), self.kind()) {
             (Origin::JsonString(text), _) => ExprKind::String(text.clone()),
@@ -82,8 +84,9 @@ impl Expr {
         Self::with_origin(kind, self.span().clone(), self.origin().clone())
     }
 
-    /// Returns the expression as a traversal, if the result of [`Expr::to_static`] is a plain
-    /// traversal. `null`, `true` and `false` count as names.
+    /// Interprets the expression as a static reference such as `a.b[0]`, after applying
+    /// [`Expr::to_static`]. Returns `None` for any other expression. `null`, `true` and `false`
+    /// count as names.
     pub fn as_traversal(&self) -> Option<Traversal> {
         let expr = self.to_static().ok()?;
         let name = match expr.kind() {

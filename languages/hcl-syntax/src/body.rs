@@ -1,4 +1,4 @@
-//! Bodies, attributes and blocks, with the same interface for both syntaxes.
+//! Bodies, attributes and blocks, with the same interface for native HCL and JSON.
 
 use std::{
     collections::{BTreeMap, BTreeSet},
@@ -28,7 +28,8 @@ pub struct Body {
 pub(crate) enum Item {
     Attribute(Attribute),
     Block(Block),
-    /// A JSON property, which is either an attribute or any number of blocks.
+    /// A JSON property. Only the schema can tell whether the property is an attribute or holds
+    /// nested blocks.
     Property(Attribute),
 }
 
@@ -97,7 +98,8 @@ impl Body {
         Self::from_items(items.collect(), value.span().clone())
     }
 
-    /// Returns the range of the braces, or of the whole file.
+    /// Returns the span from the opening to the closing brace, or the whole file for a top-level
+    /// body.
     pub fn span(&self) -> &Span {
         &self.span
     }
@@ -147,8 +149,8 @@ impl Body {
         content
     }
 
-    /// Returns the listed attributes and block types (with their numbers of labels), and reports
-    /// every other item as an error.
+    /// Extracts the items named in `attributes` and `blocks`, and reports every other item as an
+    /// error. Each entry of `blocks` is `(block type, number of labels)`.
     pub fn decode(
         &self,
         attributes: &[&str],
@@ -164,7 +166,8 @@ impl Body {
         content
     }
 
-    /// Like [`Body::decode`], but returns the other items as a body.
+    /// Like [`Body::decode`], but returns unrecognized items in a separate `Body` instead of
+    /// reporting them as errors.
     pub fn decode_partial(
         &self,
         attributes: &[&str],
@@ -212,7 +215,8 @@ impl Body {
         Self::from_items(kept.chain(&other).cloned().collect(), self.span.clone())
     }
 
-    /// Returns the items, with well-formed JSON `dynamic` properties converted to blocks.
+    /// Returns the body's items, converting each JSON property named `dynamic` to `dynamic` blocks.
+    /// A malformed property is left unchanged.
     fn with_dynamic_blocks(&self) -> Vec<Item> {
         let convert = |item: &Item| {
             if let Item::Property(Attribute { name, expr }) = item
@@ -346,8 +350,9 @@ fn expected_object(value: &Expr) -> Diagnostic {
         .at(value.span())
 }
 
-/// Collects the blocks in a JSON value. Each of the `missing` labels adds a level of nesting, as in
-/// `{"aws_vpc": {"main": {...}}}` for two labels.
+/// Collects the blocks in a JSON value. Each block label is a level of nesting, as in `{"aws_vpc":
+/// {"main": {...}}}`. `labels` holds the labels read so far, and `missing` is the number still to
+/// read.
 fn json_blocks(
     kind: &Ident,
     labels: &[Ident],

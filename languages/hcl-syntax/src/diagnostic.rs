@@ -48,7 +48,7 @@ pub struct Diagnostic {
     pub span: Option<Span>,
     /// Path of the module, such as `module.a["x"].module.b`. `None` for the root module.
     pub module: Option<Arc<str>>,
-    /// Address of the object being processed, with or without the module path.
+    /// Address of the object that the diagnostic is about. The module path prefix is optional.
     pub address: Option<Arc<str>>,
 }
 
@@ -117,7 +117,8 @@ impl Diagnostic {
         self.severity == Severity::Error
     }
 
-    /// Returns the address with its module path, or the module path alone.
+    /// Combines `module` and `address` for display, as in `module.a: aws_vpc.b`. If only one is
+    /// set, returns that field.
     pub fn context(&self) -> Option<String> {
         match (self.module.as_deref(), self.address.as_deref()) {
             (Some(module), Some(address)) if !address.starts_with(module) => {

@@ -1,4 +1,4 @@
-//! The syntax tree of expressions, which is the same for both syntaxes.
+//! The syntax tree of expressions, shared by native HCL and JSON.
 
 use std::{fmt, sync::Arc};
 
@@ -232,7 +232,7 @@ impl Expr {
         &self.0.span
     }
 
-    /// Returns whether the expression is a value of a JSON document.
+    /// Returns whether the expression was parsed from a JSON value.
     pub fn is_json(&self) -> bool {
         matches!(self.origin(), Origin::Json | Origin::JsonString(_))
     }

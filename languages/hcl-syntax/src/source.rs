@@ -35,7 +35,8 @@ impl Source {
         &self.0.text
     }
 
-    /// Returns the span of a byte range, narrowed to the text and to character boundaries.
+    /// Returns the span of a byte range. Offsets are clamped to the text's length and rounded down
+    /// to character boundaries.
     pub fn span(&self, range: Range<usize>) -> Span {
         let offset = |offset: usize| {
             let limited = offset.min(u32::MAX as usize);
@@ -92,8 +93,10 @@ pub struct Position {
     pub byte: usize,
 }
 
-/// A byte range of a source, in 16 bytes. A span keeps its source alive, so a diagnostic can be
-/// rendered without a table of files. Displays as `FILE:LINE:COLUMN`.
+/// A byte range in a source file. Displays as `FILE:LINE:COLUMN`.
+///
+/// A span keeps its source alive, so a diagnostic can be rendered without a table of files. The
+/// struct occupies 16 bytes.
 #[derive(Clone, PartialEq, Eq)]
 pub struct Span {
     source: Source,

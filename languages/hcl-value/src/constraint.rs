@@ -29,7 +29,7 @@ enum Defaults {
     Object(BTreeMap<Name, AttributeConstraint>),
 }
 
-/// An attribute of an object constraint.
+/// An attribute in an `object({...})` type constraint, such as `port = optional(number, 80)`.
 #[derive(Clone, Debug, PartialEq)]
 pub struct AttributeConstraint {
     constraint: Constraint,
@@ -143,7 +143,8 @@ impl Constraint {
         crate::json::encode_type(&self.target)
     }
 
-    /// Returns the constraint on the child at `step`, which is `any` if the type has no such child.
+    /// Returns the type constraint for the element or attribute that `step` selects. Returns `any`
+    /// if the type has no such child.
     pub fn child(&self, step: &Step) -> Self {
         if let Some(child) = self
             .defaults
@@ -228,8 +229,8 @@ impl Defaults {
             let value = match entries.remove(name).filter(|given| !given.is_null()) {
                 None => attribute.constraint.fill(default),
                 Some(given) if default.is_null() => given,
-                // If `given` is unknown, record that the value will not be null. Should the value
-                // turn out to be null, the non-null default replaces it.
+                // Even if `given` is unknown, the result cannot be null, because a null would be
+                // replaced by the non-null default.
                 Some(given) => given.refine_not_null(),
             };
             entries.insert(name.clone(), value);

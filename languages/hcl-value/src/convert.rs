@@ -16,8 +16,8 @@ use crate::value::{Data, Entries, Refinement, Value};
 pub use check::can_convert;
 pub use unify::unify;
 
-/// Converts `value` to `target`, in which [`Type::Dynamic`] stands for any type. Marks stay on
-/// their parts, and null and unknown parts stay null and unknown.
+/// Converts `value` to the type `target`. [`Type::Dynamic`] in `target` matches any type. Nested
+/// values keep their marks, such as sensitivity, and stay null or unknown if they were before.
 pub fn convert(value: &Value, target: &Type) -> Result<Value, Error> {
     let converted = check::check(value.ty(), target).and_then(|()| apply(value, target));
     converted.map_err(|mut error| {
@@ -76,7 +76,8 @@ fn apply_at(step: Step, value: &Value, target: &Type) -> Result<Value, Error> {
     apply(value, target).map_err(|error| error.within(step))
 }
 
-/// Removes the marks of a null, as OpenTofu does when it converts objects, lists and sets.
+/// Strips marks, such as sensitivity, from `value` if it is null. OpenTofu does the same when it
+/// converts objects, lists and sets.
 fn unmark_null(value: Value) -> Value {
     if value.is_null() {
         value.unmark().0
@@ -94,8 +95,8 @@ fn to_object(
     let mut converted = Entries::new();
     for (name, ty) in attributes.iter() {
         let attribute = match value.get(name) {
-            // When converting a map to an object, the initial type check does not cover optional
-            // attributes. `apply_at` assumes that the type was checked, so call `convert` instead.
+            // Use `convert`, which checks the type, instead of `apply_at`, which does not. When a
+            // map is converted to an object, optional attributes have not been checked yet.
             Some(present) if value.ty().is_collection() => {
                 convert(present, ty).map_err(|error| error.within(Step::Key(name.clone())))?
             }

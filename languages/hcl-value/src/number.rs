@@ -225,7 +225,7 @@ impl Number {
         }
     }
 
-    /// Returns `true` for both infinities.
+    /// Returns `true` for positive or negative infinity.
     pub fn is_infinite(&self) -> bool {
         matches!(self.repr, Repr::Infinite { .. })
     }

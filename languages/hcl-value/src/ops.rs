@@ -61,7 +61,8 @@ pub fn arithmetic(operator: Arithmetic, left: &Value, right: &Value) -> Result<V
     Ok(result.with_marks(left.marks() | right.marks()))
 }
 
-/// Computes `left OPERATOR right`. The bounds of unknown operands can decide the result.
+/// Computes `left OPERATOR right`. The result can be known even if an operand is not: an unknown
+/// number with a lower bound of 5 is greater than 3.
 pub fn compare(operator: Comparison, left: &Value, right: &Value) -> Result<Value, Error> {
     let left = operand(left, &Type::Number)?;
     let right = operand(right, &Type::Number)?;

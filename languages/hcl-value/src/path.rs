@@ -26,7 +26,8 @@ impl Path {
         Self(self.0.iter().cloned().chain([step]).collect())
     }
 
-    /// Returns `true` if this path equals `prefix` or leads to a part of `prefix`.
+    /// Returns `true` if this path begins with all steps of `prefix`. For example, `.a[0]` starts
+    /// with `.a`.
     pub fn starts_with(&self, prefix: &Self) -> bool {
         self.0.starts_with(&prefix.0)
     }

@@ -102,7 +102,7 @@ pub struct NestedBlock {
     pub max_items: u64,
 }
 
-/// The number and arrangement of nested blocks or nested objects.
+/// How nested blocks or objects are represented: as a single object or as a collection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Nesting {
     /// A single object, or null.
@@ -145,7 +145,7 @@ pub struct Parameter {
     pub ty: Type,
     /// Whether the argument may be null.
     pub allow_null: bool,
-    /// Whether the function is called with a partly unknown argument. Otherwise, such a call has an
-    /// unknown result.
+    /// Whether the argument may contain unknown values. If `false`, a call with such an argument is
+    /// skipped and its result is unknown.
     pub allow_unknown: bool,
 }

@@ -1,4 +1,4 @@
-//! Types.
+//! Defines `Type`, the type of a Terraform value.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use anneal_definition::budget;
 
-/// Comparing types above this size is charged to the evaluation budget, unless both types are the
-/// same allocation.
+/// Maximum size of a type that is free to compare. Comparisons of larger types count against the
+/// evaluation budget, unless both are the same allocation.
 const MAX_UNCHARGED_SIZE: u32 = 1 << 16;
 
 /// An attribute name or map key. `BTreeMap<Name, _>` can be searched with a `&str`.
@@ -253,8 +253,8 @@ impl Type {
         }
     }
 
-    /// Returns `true` if this type equals `constraint`, in which [`Type::Dynamic`] matches any
-    /// type.
+    /// Returns `true` if this type matches `constraint`. [`Type::Dynamic`] acts as a wildcard in
+    /// `constraint`; everything else must be equal.
     pub fn conforms_to(&self, constraint: &Self) -> bool {
         match (self, constraint) {
             (_, Self::Dynamic) => true,

@@ -24,8 +24,7 @@ pub const MAX_DEPTH: usize = 128;
 /// Maximum [`Value::size`]. Large enough for a list of 100,000 resource instances with 300 nested
 /// values each.
 pub const MAX_SIZE: usize = 32 << 20;
-/// A string adds 1 to [`Value::size`] for every this many bytes, so that long strings count as more
-/// work.
+/// Number of string bytes per unit of [`Value::size`]. Makes long strings count as more work.
 const BYTES_PER_PART: usize = 32;
 
 /// The entries of a map or the attributes of an object, in byte order of their keys.
@@ -146,7 +145,8 @@ impl Value {
         Self::new(ty, Data::Tuple(elements))
     }
 
-    /// Creates an object. Names are normalized to NFC, and the last of equal names wins.
+    /// Creates an object. Names are normalized to NFC. If a name occurs more than once, the last
+    /// value wins.
     pub fn object<K: Into<Name>>(attributes: impl IntoIterator<Item = (K, Self)>) -> Self {
         let attributes = normalize_keys(attributes);
         let types = attributes.iter();
@@ -197,8 +197,8 @@ impl Value {
         Self::new(Type::map(element), Data::Map(entries))
     }
 
-    /// Gives a null or unknown value that has no type yet the type `ty`, so that the value can be
-    /// an element of a collection of `ty`. Other values are returned unchanged.
+    /// Sets the type of an untyped null or unknown value to `ty`, so that the value fits in a
+    /// collection of `ty`. Other values are returned unchanged.
     fn typed_as(self, ty: &Type) -> Self {
         match self.ty().is_dynamic() && !ty.is_dynamic() {
             true => Self::new(ty.clone(), self.data().clone()).with_marks(self.marks),
@@ -310,7 +310,7 @@ impl Value {
         self.data().children()
     }
 
-    /// Iterates over the direct children and the steps that lead to them.
+    /// Iterates over the direct children, each with its index, key or attribute name.
     pub fn steps(&self) -> impl Iterator<Item = (Step, &Self)> {
         let step = match self.data() {
             Data::Map(_) => Step::Key,

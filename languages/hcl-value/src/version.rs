@@ -5,7 +5,8 @@ use std::str::FromStr;
 
 use semver::{BuildMetadata, Prerelease, Version};
 
-/// Conditions that a version must all satisfy. No conditions allow any stable release.
+/// A list of version constraints, all of which must hold. An empty list matches every stable
+/// release.
 ///
 /// Displays in the normalized form of lock files: `>= 3.0.0, < 9.0.0`.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -81,7 +81,7 @@ impl Coercer {
         };
         let value = match (&value, schema.single_item_schema(), &schema.nested) {
             // A single map is accepted in place of a list of maps. Validate the map as an item, but
-            // do not wrap it in a list, which would invalidate paths into the value.
+            // do not wrap it in a list: a path such as `a.key` would have to become `a[0].key`.
             (Value::Map(_), Some(item), _) => self.coerce(value, item, secret),
             (_, _, Some(nested)) => self.coerce_children(value, nested, secret),
             (_, _, None) => value,

@@ -55,8 +55,8 @@ pub fn compile(input: &Input<'_>) -> Result<Compiled, Problems> {
     compile_update(input, None)
 }
 
-/// Like [`compile`], but for an existing stack. `deployed` describes the current group members,
-/// which determine the members that each group keeps.
+/// Like [`compile`], but for an existing stack. `deployed` describes each group's current members,
+/// and is used to decide which of them to keep.
 pub fn compile_update(
     input: &Input<'_>,
     deployed: Option<&dyn DeployedGroups>,
@@ -189,15 +189,16 @@ fn compile_into(
                 readers,
                 blocks,
             );
-            // Keep only the missing group members that a resource references, because only those
-            // are errors. In an output, such a reference evaluates to null.
+            // A reference to a missing group member is an error in a resource, but evaluates to
+            // null in an output. Filter `missing` down to the errors, after charging the search to
+            // the evaluation budget.
             budget::spend(missing.len() * expanded.resources.len() / KEYS_PER_STEP).ok()?;
             missing.retain(|missing| is_member_referenced(&expanded.resources, missing));
             missing
         }
         Some(target) => {
-            // This compilation only inspects a nested template or group. Report no missing group
-            // members; references to them evaluate to null.
+            // This compilation only inspects a nested template or group, so references to missing
+            // group members are not errors. They evaluate to null.
             join(
                 &mut expanded.resources,
                 &expanded.composites,

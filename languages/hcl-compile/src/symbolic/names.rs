@@ -35,9 +35,9 @@ fn key_value(key: &InstanceKey) -> Value {
     }
 }
 
-/// Builds the value of a reference to a whole resource or module block from the values of its
-/// instances: a tuple for `count`, an object for `for_each`, and otherwise the single instance or
-/// null.
+/// Combines the instances of a resource or module block into the value that a reference such as
+/// `aws_vpc.a` evaluates to. The result is a tuple for `count` and an object for `for_each`.
+/// Otherwise, the result is the only instance, or null if no instance exists.
 fn collect(repetition: &Repetition, keys: &[InstanceKey], mut values: Vec<Term>) -> Term {
     let names = keys.iter().filter_map(|key| match key {
         InstanceKey::String(key) => Some(key.clone()),
@@ -129,8 +129,8 @@ impl<'a> Symbolic<'a> {
         let key = key_value(&site.key);
         Ok(match collection.estimate().ty() {
             Type::Set(_) => key.into(),
-            // The `for_each` value may turn out to be a set, which cannot be indexed. In that case,
-            // `each.value` falls back to the key.
+            // The `for_each` value may turn out to be a set. Indexing a set fails, so fall back to
+            // the key: for a set, `each.value` equals `each.key`.
             Type::Dynamic => {
                 let element = collection.index(key.clone());
                 Term::call("try", vec![element, key.into()], false)
@@ -229,8 +229,8 @@ impl<'a> Symbolic<'a> {
         let variable = site.node.module.variables.get(name);
         let variable = variable.ok_or_else(|| not_planned(name))?;
         Ok(match variable.ephemeral {
-            // The plan does not record the values of ephemeral root variables, so `hide` gets
-            // `None`.
+            // The plan does not record the values of ephemeral root variables, so there is no value
+            // to pass to `hide`.
             true if site.module.is_root() => self.hide(site, "var", name, None),
             true => self.hide(
                 site,

@@ -38,8 +38,8 @@ impl Term {
         match default.filter(|default| !default.is_null()) {
             Some(default) if self.estimate().is_null() => default.clone().into(),
             Some(default) if self.is_open() && !self.estimate().is_definitely_not_null() => {
-                // Whether `self` is null is not known until the apply, so either `self` or
-                // `default` may be the result. If their types differ, the result's type is unknown.
+                // `self` may turn out to be null during the apply, so the result could be either
+                // value. If their types differ, the result's type is unknown.
                 let estimate = match default.ty() == self.estimate().ty() {
                     true => self.estimate().clone(),
                     false => Value::dynamic().with_marks(self.estimate().marks()),
@@ -85,8 +85,8 @@ impl Term {
         if estimate.ty().is_collection() && parts.iter().any(|part| part.0.is_untyped) {
             return None;
         }
-        // Rebuild `estimate`, the value as far as known at compile time, from the estimates of the
-        // elements. Those may be more precise than the estimate of the whole collection.
+        // The elements may now be known more precisely than in the original `estimate`, so rebuild
+        // `estimate` from them.
         let mut estimates = parts.iter().map(Self::estimate);
         let estimate = estimate.map_children(|_, old| estimates.next().unwrap_or(old).clone());
         let kind = match estimate.as_entries() {

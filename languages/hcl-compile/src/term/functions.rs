@@ -1,5 +1,5 @@
-//! Resolves calls of functions that only select or rearrange the elements of their arguments, so
-//! that the result references only the elements that are used.
+//! Simplifies calls of functions that only select or rearrange elements. For example,
+//! `element([a.id, b.id], 0)` becomes `a.id`, which no longer references `b`.
 
 use std::collections::BTreeMap;
 
@@ -29,9 +29,9 @@ impl Term {
             ("ephemeralasnull", [value]) if is_ephemeral(value) => {
                 return Value::null(Type::Dynamic).into();
             }
-            // An element's type is still unknown, so the element may turn out to be a list. If the
-            // element has a mark such as sensitive, `flatten` would wrongly treat it as a single
-            // value. Leave the call for the apply.
+            // Defer the call to the apply, because an element of unknown type may turn out to be a
+            // list. Evaluating now could give the wrong length: `flatten` assumes that such an
+            // element is not a list if the element has a mark, such as sensitive.
             ("flatten", [list]) if has_untyped_element(list) => {
                 return Self::deferred(Operation::call(name), arguments);
             }
@@ -46,8 +46,8 @@ impl Term {
         resolved.flatten().unwrap_or(result)
     }
 
-    /// Simplifies a call of `try`. Drops the arguments that always fail, and those that follow an
-    /// argument that cannot fail.
+    /// Simplifies a call of `try` by dropping arguments that can never be the result. Skips
+    /// arguments that always fail, and stops after the first argument that always succeeds.
     fn first_success(arguments: Vec<Self>) -> Self {
         let mut candidates = Vec::new();
         for argument in arguments.iter().filter(|argument| !argument.is_failure()) {

@@ -43,9 +43,9 @@ pub(crate) enum Kind {
     Mapping(BTreeMap<Name, Term>),
     /// An operation to perform during the apply.
     Pending(Operation, Vec<Term>),
-    /// A value that cannot be stored, such as an ephemeral value. This is not an error by itself,
-    /// because the enclosing expression may discard the value. The obstacle takes effect only if
-    /// the value ends up in a compiled resource or output.
+    /// A value that cannot be stored, such as an ephemeral value. The `Obstacle` gives the reason.
+    /// The enclosing expression may still discard the value, so compilation is blocked only if the
+    /// value ends up in a resource or output.
     Blocked(Obstacle),
 }
 
@@ -195,8 +195,8 @@ impl Term {
         matches!(self.kind(), Kind::Known).then(|| self.estimate())
     }
 
-    /// Returns the term's value as far as known at compile time, or the error message if the term
-    /// always fails.
+    /// Returns the term's compile-time value, which may contain unknown values. Returns the error
+    /// message if the term always fails.
     pub(crate) fn outcome(&self) -> Result<Value, String> {
         match self.kind() {
             Kind::Pending(Operation::Failure(message), _) => Err(message.clone()),
@@ -272,8 +272,8 @@ impl Term {
         Self::new(kind, estimate)
     }
 
-    /// Returns whether the term's outcome is still undetermined: neither a constant nor a certain
-    /// error. A result of [`Self::apply`] can be simplified further only in this case.
+    /// Returns `true` unless the term is a constant or is known to fail. A result of
+    /// [`Self::apply`] can be simplified further only if this returns `true`.
     fn is_open(&self) -> bool {
         self.known().is_none() && !self.is_failure()
     }

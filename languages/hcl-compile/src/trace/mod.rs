@@ -216,17 +216,19 @@ fn member_names(body: &Body) -> impl Iterator<Item = Name> {
     arguments.map(|it| it.name.name).chain(blocks)
 }
 
-/// Determines the instances of modules and resources for a trace, and records them in a minimal
-/// `Plan` for the evaluator. Where possible, instance keys are taken from the existing objects,
-/// because those reflect the configuration that was actually applied.
+/// Expands module and resource blocks into their instances, and records them in a minimal `Plan`,
+/// which the evaluator requires.
+///
+/// Where possible, instance keys come from the existing objects, because those reflect the
+/// configuration that was actually applied.
 struct Expansion<'a> {
     context: Context<'a>,
     plan: Plan,
     /// The instance keys of each `module` block, as found in the addresses of the existing objects.
     /// Keyed by the calling module instance and the block's name.
     recorded: BTreeMap<(ModuleInstance, Name), BTreeSet<InstanceKey>>,
-    /// The `module` blocks whose instance keys still have to be evaluated, each with the module
-    /// instance that contains the block.
+    /// The `module` blocks whose instance keys are not evaluated yet, as `(calling module, block)`
+    /// pairs.
     open: Vec<(ModuleInstance, &'a ModuleCall)>,
 }
 

@@ -1,5 +1,5 @@
-//! Tests that a condition that depends on resource attributes is compiled into a separate resource,
-//! which checks the condition during the apply.
+//! Tests conditions that depend on resource attributes. Such a condition compiles to a separate
+//! resource, which performs the check during the apply.
 
 use anneal_hcl_compile::is_auxiliary;
 use anneal_hcl_config::address::InstanceAddress;

@@ -1,4 +1,4 @@
-//! Templates, file and provider functions, and impure functions.
+//! Tests the compilation of templates, file functions, provider functions and impure functions.
 
 use anneal_definition::Compiled;
 use anneal_hcl_compile::{Compilation, CompileOptions, compile};

@@ -55,7 +55,7 @@ fn compile_plan(setup: &Setup, plan: &Plan, options: &CompileOptions) -> Compila
     compile(setup.context(), plan, options).unwrap_or_else(|error| panic!("{error}"))
 }
 
-/// Plans the creation of a configuration, and compiles the result.
+/// Plans a configuration from an empty state, and compiles the plan.
 fn compiled(setup: &Setup) -> Compiled {
     compile_plan(setup, &setup.plan(&State::default()), &options()).compiled
 }

@@ -3,7 +3,8 @@
 use std::fmt::{self, Write};
 use std::sync::Arc;
 
-/// Selects an instance of a resource, a module call or a provider configuration.
+/// The key that distinguishes the instances of a block, such as `0` in `aws_vpc.a[0]`. Used for
+/// resources, module calls and provider configurations.
 #[derive(Clone, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum InstanceKey {
     /// The only instance of a block without `count` or `for_each`.
@@ -59,7 +60,7 @@ fn is_printable(character: char) -> bool {
     if character.is_ascii() {
         return !character.is_ascii_control();
     }
-    // `str::escape_debug` escapes exactly the unprintable characters, plus a combining mark at the
-    // start of the string. The leading space avoids that special case.
+    // `str::escape_debug` leaves printable characters unchanged, except for a combining mark at the
+    // start of the string. Prepend a space to avoid that exception.
     format!(" {character}").escape_debug().nth(1) == Some(character)
 }

@@ -57,7 +57,7 @@ impl FromIterator<Name> for ModulePath {
     }
 }
 
-/// Writes nothing for the root module.
+/// Formats the path as `module.a.module.b`. The root module is the empty string.
 impl fmt::Display for ModulePath {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.unkeyed_instance().fmt(f)
@@ -103,7 +103,8 @@ impl ModuleInstance {
         self.0.split_last().map(|(_, steps)| Self(steps.into()))
     }
 
-    /// Appends an address that is relative to this instance.
+    /// Appends `relative` to this address: `module.a` joined with `module.b` is
+    /// `module.a.module.b`.
     pub fn join(&self, relative: &Self) -> Self {
         self.0.iter().chain(relative.0.iter()).cloned().collect()
     }
@@ -140,7 +141,7 @@ impl PartialOrd for ModuleInstance {
     }
 }
 
-/// Writes nothing for the root module.
+/// Formats the address as `module.a[0].module.b`. The root module is the empty string.
 impl fmt::Display for ModuleInstance {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         for (position, step) in self.0.iter().enumerate() {

@@ -132,7 +132,7 @@ pub struct LocalProvider {
 }
 
 impl LocalProvider {
-    /// Returns the configuration without an alias.
+    /// Returns a reference to the default (unaliased) configuration of the provider `name`.
     pub fn default_for(name: impl Into<Name>) -> Self {
         Self {
             name: name.into(),

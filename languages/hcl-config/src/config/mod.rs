@@ -28,7 +28,7 @@ pub struct ModuleNode {
     pub directory: Arc<str>,
     /// The value of the call's `source`. Empty for the root module.
     pub source: String,
-    /// The value of the call's `version`.
+    /// The `version` argument of the `module` block that calls this module.
     pub version_constraint: Option<String>,
 }
 

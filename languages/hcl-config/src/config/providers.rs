@@ -9,7 +9,7 @@ use crate::address::{LocalProvider, ModulePath, Name, ProviderAddress, ProviderC
 use crate::module::{PassedProvider, ProviderConfig, Resource};
 use crate::version::VersionConstraints;
 
-/// The provider configuration that a reference in a module leads to.
+/// The result of resolving a provider reference, such as `aws.west`, to its configuration.
 #[derive(Clone, Debug)]
 pub struct ResolvedProvider<'a> {
     pub address: ProviderConfigAddress,
@@ -48,7 +48,8 @@ impl Config {
         requirements
     }
 
-    /// Returns the configuration that a resource of the module at `path` uses.
+    /// Returns the provider configuration for `resource`, which is declared in the module at
+    /// `path`.
     pub fn resource_provider(
         &self,
         path: &ModulePath,
@@ -60,8 +61,8 @@ impl Config {
     /// Follows a provider reference in the module at `path` through `providers` arguments and
     /// inheritance.
     ///
-    /// Returns `None` for an alias that is not configured. After loading, that can happen only for
-    /// a call of a provider function, because loading rejects a resource with such an alias.
+    /// Returns `None` for an alias that is not configured. Loading rejects resources with such an
+    /// alias, so in a loaded configuration only provider function calls can cause `None`.
     pub fn resolve_provider(
         &self,
         path: &ModulePath,

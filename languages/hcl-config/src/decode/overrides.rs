@@ -101,7 +101,8 @@ impl Decoder {
     }
 }
 
-/// Returns the header of a block, with the alias of a provider: `provider aws west`.
+/// Returns a string that identifies a block: its type and labels, plus the alias for a `provider`
+/// block. For example, `provider aws west`.
 fn identity(block: &Block) -> String {
     let words = [&block.kind].into_iter().chain(&block.labels);
     let words: Vec<_> = words.map(ToString::to_string).chain(alias(block)).collect();

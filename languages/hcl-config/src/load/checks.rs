@@ -135,8 +135,8 @@ impl Checker<'_> {
             .resolve_provider(&self.node.path, local)
             .is_none()
         {
-            // Skip an alias that the caller must pass in `providers`. That omission is reported at
-            // the module call instead.
+            // If the alias is listed in `configuration_aliases`, the calling `module` block failed
+            // to pass it in `providers`. That error is reported at the `module` block instead.
             if !self.node.module.requires_alias(local) {
                 let detail = "Add a `provider` block with this alias. In a child module, list the \
                               alias in `configuration_aliases`, and pass it with `providers`.";

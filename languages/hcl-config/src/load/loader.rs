@@ -7,8 +7,8 @@ use anneal_hcl_syntax::{Diagnostic, Source};
 use crate::address::ModulePath;
 use crate::decode::select_files;
 
-/// Supplies the files of modules. Directories are relative to the root module, which is `.`.
-/// Errors need no span.
+/// Supplies the files of modules. Directories are relative to the root module, which is `.`. A
+/// returned error may omit its span, which defaults to the `source` argument of the `module` block.
 pub trait ModuleLoader {
     /// Reads the configuration files in `directory`, filtered and ordered by [`select_files`]. Each
     /// `Source` must be named by its path relative to the root module. A directory that was read
@@ -19,8 +19,8 @@ pub trait ModuleLoader {
     /// Returns the location of the module's files.
     fn install(&mut self, request: &ModuleRequest<'_>) -> Result<ModuleLocation, Diagnostic>;
 
-    /// Notifies the loader that a `module` block has a local `source`, such as `./m`, and of the
-    /// directory that the source resolves to.
+    /// Called for each `module` block with a local `source`, such as `./m`. `directory` is the
+    /// resolved path of the source.
     fn record_local(&mut self, _request: &ModuleRequest<'_>, _directory: &str) {}
 
     /// Looks up a secret to use as the value of a root variable that is otherwise unset. The text

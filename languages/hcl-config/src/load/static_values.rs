@@ -142,9 +142,8 @@ impl<'a> StaticValues<'a> {
         variables.get(&symbol.name).filter(|_| !symbol.is_local)
     }
 
-    /// Returns the expression that defines `symbol`, and the index in `modules` of the module in
-    /// which to evaluate the expression. A variable is defined by an argument in the calling
-    /// module.
+    /// Returns `(level, expr)`, where `expr` defines `symbol` and must be evaluated in
+    /// `modules[level]`. For a variable, `expr` is the argument that the calling module passes.
     fn definition(&self, symbol: &Symbol) -> Option<(usize, Expr)> {
         let node = &self.modules[symbol.level];
         if symbol.is_local {

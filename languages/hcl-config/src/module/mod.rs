@@ -21,10 +21,11 @@ pub use values::{Local, Output, Variable};
 
 use crate::address::{LocalProvider, Name, ProviderAddress, ResourceAddress};
 
-/// The contents of a module directory. All calls of the directory share the same `Module`.
+/// The contents of a module directory. If several `module` blocks use the same directory as their
+/// source, they share a single `Module`.
 #[derive(Clone, Debug, Default)]
 pub struct Module {
-    /// The files in the order of their decoding.
+    /// The module's source files, in the order in which they were decoded.
     pub sources: Vec<Source>,
     /// The entries of `required_providers`, by local name.
     pub required_providers: BTreeMap<Name, RequiredProvider>,
@@ -57,8 +58,8 @@ impl Module {
         }
     }
 
-    /// Returns whether callers of this module must pass the provider configuration `local`, because
-    /// `configuration_aliases` lists that configuration.
+    /// Returns whether `local` is listed in `configuration_aliases`. If so, callers of this module
+    /// must pass that provider configuration.
     pub fn requires_alias(&self, local: &LocalProvider) -> bool {
         let required = self.required_providers.get(&local.name);
         required.is_some_and(|required| required.configuration_aliases.contains(local))

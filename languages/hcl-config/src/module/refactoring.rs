@@ -24,7 +24,8 @@ pub struct Import {
     pub span: Span,
 }
 
-/// The address of a managed resource instance whose keys are expressions.
+/// The `to` address of an `import` block. Instance keys are unevaluated expressions, as in
+/// `aws_vpc.a[each.key]`.
 #[derive(Clone, Debug)]
 pub struct ImportTarget {
     /// The module part of the address, as a name and an optional key expression for each

@@ -10,7 +10,7 @@ pub struct Resource {
     pub address: ResourceAddress,
     pub body: Body,
     pub repetition: Repetition,
-    /// The `provider` argument.
+    /// The block's `provider` meta-argument, as in `provider = aws.west`.
     pub provider: Option<ProviderRef>,
     pub depends_on: Vec<Traversal>,
     pub lifecycle: Lifecycle,
@@ -38,7 +38,8 @@ pub struct Lifecycle {
     pub create_before_destroy: bool,
     pub prevent_destroy: bool,
     pub ignore_changes: IgnoreChanges,
-    /// References to managed resources, indexed only by literals, `count.index` or `each.key`.
+    /// References to the managed resources whose changes force a replacement. An index in a
+    /// reference must be a literal, `count.index` or `each.key`.
     pub replace_triggered_by: Vec<Expr>,
     pub preconditions: Vec<Condition>,
     pub postconditions: Vec<Condition>,

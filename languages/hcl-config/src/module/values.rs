@@ -18,7 +18,7 @@ pub struct Variable {
     pub nullable: bool,
     pub sensitive: bool,
     pub ephemeral: bool,
-    /// The warning for callers that set the variable.
+    /// The deprecation message, shown as a warning when a caller sets this variable.
     pub deprecated: Option<String>,
     pub validations: Vec<Condition>,
     pub span: Span,
@@ -42,7 +42,7 @@ impl Variable {
     }
 }
 
-/// An argument of a `locals` block.
+/// A local value: a single `name = expr` entry in a `locals` block.
 #[derive(Clone, Debug)]
 pub struct Local {
     pub name: Name,

@@ -7,7 +7,7 @@ fn instance(text: &str) -> InstanceAddress {
     text.parse().unwrap()
 }
 
-/// Stacks store these names, so a change of the expected values breaks existing stacks.
+/// These resource names are persisted. Changing the expected values would break existing stacks.
 #[test]
 fn resource_names_are_pinned_and_reversible() {
     for (address, name) in [

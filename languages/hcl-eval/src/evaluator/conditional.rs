@@ -8,7 +8,8 @@ use anneal_hcl_value::{Bound, Refinement, Type, Value, convert_arm, unify};
 use super::{Evaluation, Evaluator, Isolated};
 
 impl Evaluator<'_> {
-    /// Evaluates both arms, because both determine the type and the marks of the result.
+    /// Evaluates `condition ? then : otherwise`. Both branches are always evaluated, because both
+    /// affect the result's type and its marks, such as sensitivity.
     pub(super) fn conditional(
         &mut self,
         condition: &Expr,

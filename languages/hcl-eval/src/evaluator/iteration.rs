@@ -73,8 +73,8 @@ impl Evaluator<'_> {
     /// collection are not marked sensitive, so the original message could reveal an element.
     fn hide_reason(&mut self, span: &Span) {
         if let Some(error) = &mut self.first_error {
-            // Drop a span that points into a rendered template. The error would quote the
-            // template's text, which could itself be an element of the collection.
+            // A span in another source points into a template. The template's text could itself be
+            // a sensitive element, so drop the span to keep the error from quoting that text.
             error.span.take_if(|own| own.source() != span.source());
             error.span.get_or_insert_with(|| span.clone());
             error.summary = "the expression failed for an element of a sensitive collection".into();

@@ -27,8 +27,8 @@ const IMPURE: [&str; 5] = [
 /// example, `a.*.id` is a `Part` of `a.*.id[count.index]`.
 #[derive(Clone, Copy)]
 pub(super) struct Part<'a> {
-    /// The enclosing expression that holds both `expr` and `accessors`. For the part `a.*.id`, this
-    /// could be `a.*.id[count.index]`.
+    /// The full expression from which `expr` and `accessors` are borrowed. For example, the owner
+    /// of `a.*.id` could be `a.*.id[count.index]`.
     pub(super) owner: &'a Expr,
     pub(super) expr: &'a Expr,
     pub(super) accessors: &'a [Accessor],
@@ -103,8 +103,8 @@ impl Evaluator<'_> {
         }
     }
 
-    /// Looks up the current value of the variable or object at which each reference starts. These
-    /// values determine whether a cached result is still valid. Returns `None` if a lookup fails.
+    /// Returns the current value of each referenced variable or object, or `None` if a lookup
+    /// fails. A cached result is valid only while these values are unchanged.
     fn inputs(&self, references: Option<&[Traversal]>) -> Option<Vec<Value>> {
         let references = references?;
         budget::spend(references.len()).ok()?;

@@ -58,9 +58,10 @@ impl Operands {
         Self(variables, Memo::default())
     }
 
-    /// Evaluates `expression`, and returns `VALUE | TYPE` in console notation. The console may
-    /// print a placeholder instead of a value, for example for a secret. In that case, a third
-    /// field holds the result of `probe.txt`, an expression that inspects the hidden value.
+    /// Evaluates `expression`, and returns `VALUE | TYPE` in console notation.
+    ///
+    /// If the console hides part of the value, such as a secret, returns `VALUE | TYPE | PROBE`.
+    /// `PROBE` is the result of inspecting the value with the HCL expression in `data/probe.txt`.
     pub(crate) fn describe(&self, expression: &str) -> String {
         let Some(value) = self.console(expression) else {
             return "error".to_owned();

@@ -1,4 +1,4 @@
-//! Replays type constraints against answers that were recorded from OpenTofu 1.11.5.
+//! Tests type constraints by comparing with results recorded from OpenTofu 1.11.5.
 
 use anneal_hcl_eval::{evaluate, format_type, format_value, type_constraint};
 

@@ -89,7 +89,7 @@ fn deepest_expressions_fit_in_a_small_stack() {
             "{a = X}",
         ];
         for form in forms {
-            // Some of the forms fail, but none may overflow the stack.
+            // Evaluation may return an error, but must not overflow the stack.
             let input = deepest(form, "1");
             drop(Budget::new(&few_steps()).run(|| console(&input)));
         }

@@ -86,7 +86,8 @@ impl Address {
         low_bits(self.width)
     }
 
-    /// Returns another address of the same family.
+    /// Returns the address with the numeric value `bits`, in the same family (IPv4 or IPv6) as
+    /// `self`.
     pub(super) fn with_bits(self, bits: u128) -> Self {
         Self { bits, ..self }
     }

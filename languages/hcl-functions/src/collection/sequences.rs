@@ -171,7 +171,8 @@ fn reverse(call: &Call<'_>) -> Result<Value> {
     Ok(list_or_tuple(call.return_type, elements)?.with_marks(list.marks()))
 }
 
-/// Checks the indexes of `slice` as far as they are known, and returns them if both are known.
+/// Validates the start and end indexes of `slice`, skipping unknown indexes. Returns the range if
+/// both are known.
 fn slice_range(args: &[Value]) -> Result<Option<std::ops::Range<usize>>> {
     let length = args[0].known_length();
     let bound = |position: usize| {

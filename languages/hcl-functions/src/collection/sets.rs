@@ -12,9 +12,8 @@ use crate::function::{Function, Param};
 
 /// Estimated memory of the result of `setproduct`, as `(bytes per tuple, bytes per tuple element)`.
 const TUPLE_BYTES: (usize, usize) = (200, 40);
-/// If the result of `setproduct` is unknown, its maximum length can still be derived from the
-/// arguments. These constants limit the length of each argument and the product of the lengths.
-/// Beyond either limit, no length bound is recorded.
+/// An unknown `setproduct` result records an upper bound on its length, but only for small inputs.
+/// These constants are the limits for each argument's length and for the product of the lengths.
 const MAX_BOUNDED_FACTOR: usize = 1024;
 const MAX_BOUNDED_PRODUCT: usize = 2048;
 

@@ -42,7 +42,8 @@ impl Symbol {
         }
     }
 
-    /// Returns the literal or length symbol of a token, and the distance symbol of a match.
+    /// Converts a token to deflate symbols. Returns `(literal, None)` for a literal byte, and
+    /// `(length, Some(distance))` for a match.
     fn of(token: &Token) -> (Self, Option<Self>) {
         match token {
             Token::Literal(byte) => (Self::plain(usize::from(*byte)), None),
@@ -72,9 +73,9 @@ fn tally(symbols: impl Iterator<Item = Symbol>, alphabet: usize) -> (Vec<usize>,
 struct Header {
     runs: Vec<Symbol>,
     code: Code,
-    /// A deflate block header is itself compressed with a small Huffman code. This field counts the
-    /// code lengths that are written to describe that code, in the order of [`CODE_LENGTH_ORDER`].
-    /// Equals `HCLEN + 4` in RFC 1951.
+    /// Number of entries in the header's first table (`HCLEN + 4` in RFC 1951). That table defines
+    /// the Huffman code that compresses the rest of the header. Its entries follow
+    /// [`CODE_LENGTH_ORDER`].
     listed: usize,
     bits: usize,
 }

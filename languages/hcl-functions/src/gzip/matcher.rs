@@ -37,9 +37,9 @@ struct Matcher<'a> {
     /// Links input positions that have the same hash. `chain[position % WINDOW]` is the previous
     /// such position plus one, or 0 if none exists.
     chain: Vec<usize>,
-    /// The input offset at which the sliding buffer of Go's compressor, `2 * WINDOW` bytes long,
-    /// would currently start. This compressor has the whole input in memory, but simulates that
-    /// buffer to produce identical output.
+    /// The input offset at which the simulated sliding buffer starts. Go's compressor buffers only
+    /// `2 * WINDOW` bytes. This compressor holds the whole input, but simulates Go's buffer to
+    /// produce identical output.
     buffer_start: usize,
 }
 

@@ -103,7 +103,7 @@ impl Emitter {
         }
     }
 
-    /// Moves to the start of a collection's entry.
+    /// Writes the space or the indented new line that precedes an entry of a collection.
     fn start_entry(&mut self, index: usize, position: Position, indent: usize) {
         match index == 0 && position == Position::AfterIndicator {
             true => self.put(' '),

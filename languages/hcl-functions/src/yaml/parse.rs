@@ -1,9 +1,10 @@
 //! Parses YAML into events.
 //!
 //! `libyaml-safer` accepts the same documents as OpenTofu, including some that YAML 1.2 forbids,
-//! such as a closing bracket in the first column. Version 0.3 panics on two forms of input, which
-//! this module keeps from the parser: a last line without a line break, and a comma directly after
-//! a tag.
+//! such as a closing bracket in the first column.
+//!
+//! Version 0.3 panics on a last line without a line break, and on a comma directly after a tag.
+//! This module ensures that such input never reaches the parser.
 
 use anneal_definition::budget;
 use anneal_hcl_value::MAX_DEPTH;

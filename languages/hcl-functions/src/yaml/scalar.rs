@@ -10,7 +10,8 @@ use crate::timestamp::{Syntax, Timestamp};
 
 const TAGS: [&str; 7] = ["str", "binary", "null", "bool", "int", "float", "timestamp"];
 
-/// Returns the name of a tag of YAML's core schema, and fails unless the name is `allowed`.
+/// Returns the short name of a standard YAML tag, such as `int` for `tag:yaml.org,2002:int`. Fails
+/// unless the name is in `allowed`.
 pub(super) fn core_tag<'a>(tag: Option<&'a str>, allowed: &[&str]) -> Result<Option<&'a str>> {
     let name = |tag: &'a str| {
         let name = tag

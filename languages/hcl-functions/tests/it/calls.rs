@@ -1,4 +1,4 @@
-//! The checks that all calls share, and the results for unknown arguments.
+//! Tests the argument validation common to all functions, and calls with unknown arguments.
 
 use anneal_hcl_functions::{ErrorKind, lookup};
 use anneal_hcl_value::{Marks, Type, Value};

@@ -18,7 +18,8 @@ const FILES: [(&str, &[u8]); 7] = [
 
 struct FakeHost;
 
-/// Resolves `path` against the working directory. The result is empty or ends with a slash.
+/// Normalizes `path` to the form `a/b/`, resolving `.` and `..`. The working directory itself
+/// becomes the empty string.
 fn normalize(path: &str) -> String {
     let mut names = Vec::new();
     for name in path.split('/').filter(|name| !matches!(*name, "" | ".")) {

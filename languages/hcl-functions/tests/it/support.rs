@@ -13,7 +13,8 @@ pub(crate) fn call_on(host: &dyn Host, name: &str, args: &[Value]) -> Result<Val
         .call(args, host)
 }
 
-/// Evaluates `name(arguments)` with arguments in JSON, and returns the result in JSON, or `error`.
+/// Evaluates `name(arguments)`, where the arguments are JSON values. Returns the result as JSON, or
+/// the string `"error"` if the call fails.
 pub(crate) fn evaluate(host: &dyn Host, expression: &str) -> String {
     let (name, args) = expression
         .strip_suffix(')')
@@ -26,7 +27,8 @@ pub(crate) fn evaluate(host: &dyn Host, expression: &str) -> String {
         .unwrap_or_else(|| "error".into())
 }
 
-/// Checks a file in which each line is `name(arguments)`, a tab, and the answer of OpenTofu 1.11.
+/// Runs the test cases in `file`. Each line holds `name(arguments)`, a tab, and the expected result
+/// as recorded from OpenTofu 1.11.
 pub(crate) fn check_recorded(host: &dyn Host, file: &str) {
     let cases = std::fs::read_to_string(format!("tests/recorded/{file}.txt")).unwrap();
     assert!(!cases.is_empty());

@@ -114,7 +114,8 @@ pub fn attribute_as_blocks(attribute: &Attribute) -> Option<NestedBlock> {
     })
 }
 
-/// An attribute or block type of a schema, together with the body's nested blocks of that name.
+/// An attribute or nested block type that a schema declares, such as `ingress`. `blocks` holds the
+/// matching `ingress { ... }` blocks from the configuration.
 struct MemberSite<'a> {
     name: &'a Name,
     ty: &'a Type,

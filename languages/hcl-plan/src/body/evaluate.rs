@@ -9,8 +9,8 @@ use anneal_hcl_value::{Entries, Marks, Name, Type, Value, convert};
 use super::{Argument, BlockSource, Blocks, Dynamic, Member, Template};
 use crate::report::explain;
 
-/// Cost of planning and printing one element or attribute of a value. Measured in steps of the
-/// budget that limits evaluation work.
+/// Amount charged to the evaluation budget for planning and printing each element or attribute of a
+/// value.
 const STEPS_PER_PART: usize = 10;
 
 /// Whether the evaluated body will be stored. A stored body must not contain ephemeral values.

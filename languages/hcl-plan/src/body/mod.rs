@@ -45,7 +45,7 @@ struct Blocks {
     nesting: Nesting,
     item_type: Type,
     min_items: u64,
-    /// 0 for no limit.
+    /// Maximum number of nested blocks, or 0 for no limit.
     max_items: u64,
     /// Whether the schema declares this name as an attribute (a list or set of objects), although
     /// the configuration uses nested block syntax.

@@ -66,8 +66,8 @@ impl Graph<'_> {
         resource.is_some_and(|block| targets.iter().any(|target| target.may_contain(&block)))
     }
 
-    /// Returns, indexed by node id, whether a plan with these `-target` addresses evaluates the
-    /// node. A root output is included if all resources that the output depends on are included.
+    /// Selects the nodes to evaluate for these `-target` addresses, and returns a flag per node id.
+    /// A root output is selected if all resources that it depends on are selected.
     pub(crate) fn select(&self, targets: &[Target], providers: &[NodeId]) -> Vec<bool> {
         if targets.is_empty() {
             return vec![true; self.nodes.len()];

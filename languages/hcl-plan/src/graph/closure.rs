@@ -35,8 +35,9 @@ impl Graph<'_> {
         closure
     }
 
-    /// Returns the nodes that are needed to compute the value of `id`. Omits dependencies that come
-    /// only from `depends_on`, and those of a managed resource, whose value is read from the state.
+    /// Returns the nodes that are needed to compute the value of `id`, ignoring `depends_on`. A
+    /// managed resource's value is read from the state, so the nodes that its arguments reference
+    /// are not needed.
     fn value_dependencies(&self, id: NodeId) -> Vec<NodeId> {
         let node = &self.nodes[id];
         let module = &self.modules[node.module];

@@ -6,8 +6,10 @@ use anneal_hcl_syntax::{Expr, ExprKind};
 use super::{Graph, Node, NodeId, NodeKind, ROOT, ResourceNode};
 
 impl Graph<'_> {
-    /// Returns, indexed by node id, whether an incremental plan may skip the node. Such nodes form
-    /// the *interior* of a child module, which nothing else depends on. See `crate::interior`.
+    /// Returns a flag per node id that is `true` if an incremental plan may skip the node.
+    ///
+    /// A node can be skipped only if it is in a child module and does not affect anything outside
+    /// that module. `crate::interior` calls these nodes the module's *interior*.
     pub(crate) fn interior_nodes(&self) -> Vec<bool> {
         // `is_needed[id]` means that an incremental plan cannot skip the node. A node is needed if
         // another module uses it, or if any of its dependents cannot be skipped.
@@ -18,9 +20,9 @@ impl Graph<'_> {
             let node = &self.nodes[id];
             let is_close = matches!(node.kind, NodeKind::Close);
             if is_close && !precedes_resource[id] {
-                // A `Close` node represents a whole module, so it depends on every node in that
-                // module. No resource depends on this `Close` node. At most the module's outputs
-                // are needed, so do not mark the other nodes as needed.
+                // A `Close` node depends on every node in its module, so following all its edges
+                // would make the whole module unskippable. That is only necessary if a resource
+                // waits for the module. None does here, so follow only the edges to the outputs.
                 for &output in self.modules[node.module].outputs.values() {
                     is_needed[output] |= is_needed[id];
                 }

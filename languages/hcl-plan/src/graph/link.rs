@@ -20,8 +20,8 @@ struct Names {
     count: bool,
     each: bool,
     has_self: bool,
-    /// Whether the expression may refer to its own block without forming a cycle, as the validation
-    /// of a variable does.
+    /// Whether the expression may refer to its own block without forming a cycle. For example, the
+    /// `validation` of `variable "x"` may use `var.x`.
     own: bool,
 }
 
@@ -69,9 +69,9 @@ impl Graph<'_> {
         }
     }
 
-    /// Returns the node that must wait for `id` even without referencing `id`. For an `import`
-    /// block, this is the imported resource. For most other nodes, this is the `Close` node, which
-    /// marks the completion of the enclosing module.
+    /// Returns the node that implicitly depends on `id`. An imported resource depends on its
+    /// `import` block. For most other nodes, the dependent is the `Close` node, which marks the
+    /// completion of the enclosing module.
     fn implicit_dependent(&self, id: NodeId, report: &Report) -> Option<NodeId> {
         let module = &self.modules[self.nodes[id].module];
         match &self.nodes[id].kind {

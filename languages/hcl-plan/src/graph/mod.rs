@@ -90,8 +90,8 @@ pub(crate) enum NodeKind<'a> {
     Import(&'a Import),
     Provider(Box<ProviderNode<'a>>),
     Resource(Box<ResourceNode<'a>>),
-    /// A resource without a schema, because loading the schema failed or the graph is for the
-    /// console.
+    /// A resource without a schema. Either the schema failed to load, or the graph was built for
+    /// the interactive console, which does not load schemas.
     UntypedResource(&'a Resource),
 }
 
@@ -103,8 +103,8 @@ pub(crate) struct ProviderNode<'a> {
 
 pub(crate) enum ProviderBody {
     Written(Template),
-    /// The `provider` block is missing or empty. Holds the configuration value for a block without
-    /// arguments, and the names of any arguments that the provider's schema requires.
+    /// The `provider` block is missing or empty. Holds the value that an empty block evaluates to,
+    /// and the names of any required arguments.
     Empty(Value, Vec<String>),
 }
 

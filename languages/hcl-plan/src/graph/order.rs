@@ -5,7 +5,7 @@ use anneal_hcl_syntax::{Diagnostic, Span};
 use super::{Graph, NodeId, NodeKind, Stage};
 use crate::report::Report;
 
-/// Maximum number of objects that the error for a cycle lists.
+/// Maximum number of objects listed in a dependency cycle error.
 const MAX_LISTED_NODES: usize = 20;
 
 impl Graph<'_> {

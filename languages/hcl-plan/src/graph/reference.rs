@@ -27,7 +27,8 @@ pub(crate) enum Referent {
     Applying,
 }
 
-/// The referenced object, and the number of steps consumed after the root name: 1 for `var.a`.
+/// The referenced object, and the number of traversal steps that name it. The root name is not
+/// counted, so `var.a` has one step, `.a`.
 type Lookup = Result<(Referent, usize), Diagnostic>;
 
 impl Graph<'_> {
@@ -113,8 +114,9 @@ impl Graph<'_> {
         symbols.outputs.get(name).copied()
     }
 
-    /// Returns whether a reference selects a part of an object, an instance or a module output:
-    /// `true` for `aws_vpc.a[0].id`, but `false` for `aws_vpc.a[0]`.
+    /// Returns whether a reference goes on to access an attribute or element of its target: `true`
+    /// for `aws_vpc.a[0].id`, but `false` for `aws_vpc.a[0]`. Instance keys and module output names
+    /// count as part of the target.
     pub(super) fn selects_part(&self, module: ModuleId, traversal: &Traversal) -> bool {
         let Ok((referent, consumed)) = self.lookup(module, traversal) else {
             return false;

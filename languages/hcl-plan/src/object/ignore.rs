@@ -4,7 +4,8 @@
 use anneal_hcl_syntax::{Span, StepKind};
 use anneal_hcl_value::{Data, Step, Type, Value};
 
-/// Returns `config` with the values of `prior` at the ignored paths, including their marks.  
+/// Implements `ignore_changes`: returns `config` with the value at each of `paths` copied from
+/// `prior`. Marks, such as sensitivity, are copied too.
 pub(crate) fn ignore_paths(
     config: &Value,
     prior: &Value,

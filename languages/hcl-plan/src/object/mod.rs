@@ -1,4 +1,4 @@
-//! Operations on the values of resource instances that depend on the schema.
+//! Schema-aware operations on the values of resource instances.
 
 mod ignore;
 
@@ -9,7 +9,8 @@ use anneal_hcl_value::schema::{Attribute, AttributeKind, Block, NestedBlock, Nes
 use anneal_hcl_value::{Marks, Step, Type, Value};
 pub(crate) use ignore::ignore_paths;
 
-/// The schema of a resource type, with properties that are too costly to derive per instance.
+/// The schema of a resource type. Also caches values derived from the schema, which are too costly
+/// to recompute for each instance.
 pub(crate) struct ResourceType {
     pub(crate) schema: Arc<Schema>,
     /// A null value with the object type that the resource's schema describes.
@@ -52,7 +53,7 @@ impl ResourceType {
     }
 
     /// Derives a configuration from an existing `object` by setting its read-only attributes to
-    /// null. With `ignore_changes = all`, the result is planned in place of the real configuration.
+    /// null. With `ignore_changes = all`, the planner uses this instead of the real configuration.
     pub(crate) fn as_config(&self, object: &Value) -> Value {
         Members::from(&self.schema.block).without_computed(object)
     }

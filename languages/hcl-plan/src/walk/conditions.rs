@@ -122,8 +122,8 @@ impl Walk<'_> {
         instances.insert(result.address.clone(), result);
     }
 
-    /// Adds an empty result for every selected block that has conditions, so that a block without
-    /// instances is still listed.
+    /// Adds an empty check result for each planned block with conditions, so that the plan lists
+    /// the block even if it has no instances.
     pub(super) fn declare_checks(&mut self) {
         for id in (0..self.selected.len()).filter(|id| self.selected[*id]) {
             if let Some(block) = self.checked_block(id).filter(|_| self.mode == Mode::Plan) {

@@ -62,8 +62,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns the resources with planned changes that the data source `id` must wait for. Such
-    /// changes can postpone the read until the apply.
+    /// Returns the resources that the data source `id` must wait for because they have planned
+    /// changes. Such changes can postpone the read until the apply.
     fn pending_resources(&self, id: NodeId) -> Vec<NodeId> {
         let mut awaited = self.graph.awaited_resources(id);
         awaited.retain(|other| !self.changed[*other].is_empty());

@@ -77,9 +77,8 @@ impl Walk<'_> {
     /// Returns whether a node depends, directly or indirectly, on a managed resource with planned
     /// changes.
     ///
-    /// Only then can postponing the node to a later plan resolve its unknown values. Otherwise,
-    /// those values come from a function such as `timestamp`, and would be unknown in the next plan
-    /// too.
+    /// If not, deferring the node to a later plan would not help. Its unknown values come from a
+    /// function such as `timestamp`, and would be unknown in the next plan too.
     fn awaits_changes(&self, id: NodeId) -> bool {
         let (mut visited, mut stack) = (BTreeSet::new(), vec![id]);
         while let Some(next) = stack.pop() {
@@ -95,8 +94,8 @@ impl Walk<'_> {
         false
     }
 
-    /// Defers the deletion of an object if its provider is deferred, or if a deferred object still
-    /// depends on the object.
+    /// Defers the deletions that cannot be planned yet. A deletion must wait if the object's
+    /// provider configuration or any of the object's dependents is deferred.
     pub(super) fn defer_deletions(&mut self) {
         let is_declared = |block: &_| self.graph.find_resource(block).is_some();
         for (address, moved) in &self.unclaimed {

@@ -36,9 +36,9 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Records pending deletions in `self.changed` for resources that were removed from the
-    /// configuration. Such a resource has no graph node, so the change is recorded on the closest
-    /// enclosing module that still exists.
+    /// Flags a module as changed if a resource was removed from its configuration, because the
+    /// removed resource has no graph node to flag. If the module was removed too, flags the closest
+    /// remaining ancestor.
     pub(super) fn note_undeclared(&mut self) {
         for (block, addresses) in &self.stored {
             let names = block.module.names();

@@ -100,8 +100,8 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// Marks the sensitive attributes of a newly imported object. No state records them yet, so they
-/// are derived from the schema and the resource's configuration.
+/// Marks the sensitive attributes of a newly imported object. The object is not in the state yet,
+/// so sensitivity is derived from the schema and the resource's configuration.
 pub(super) fn mark_imported(task: &mut InstanceTask<'_>) {
     if let (Some(prior), Some(_)) = (&mut task.prior, &task.detail.import_id) {
         prior.value = task.resource_type.mark(&prior.value, &task.config);

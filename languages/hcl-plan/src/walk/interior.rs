@@ -1,5 +1,6 @@
-//! Supports incremental planning. Skips the [interiors](crate::interior) of the module instances
-//! that the caller expects to be unchanged, and records the inputs of each interior in the plan.
+//! Implements incremental planning. In a module instance that is expected to be unchanged, skips
+//! the blocks that have no effect outside the module (its [interior](crate::interior)). Also
+//! records the values that those blocks depend on, so that the caller can detect changes.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -1,5 +1,5 @@
-//! Evaluates a late input, such as an ephemeral or write-only value that the plan could not store.
-//! Visits only the nodes that the value needs.
+//! Evaluates, during the apply, a value that the plan could not store, such as an ephemeral or
+//! write-only value. Visits only the part of the dependency graph that the value needs.
 
 use anneal_hcl_config::Repetition;
 use anneal_hcl_config::address::{InstanceAddress, InstanceKey};
@@ -14,8 +14,8 @@ use crate::graph::{ModuleId, NodeId, NodeKind, ProviderBody};
 use crate::late::{LateError, LateRequest, LateTarget};
 use crate::scope::Site;
 
-/// Specifies which arguments and nested blocks (`names`) of a `body` to evaluate, and for which
-/// provider or resource instance (`key`).
+/// The parts of a provider or resource block to evaluate. `names` selects arguments and nested
+/// blocks of `body`, and `key` selects the instance.
 struct Members<'a> {
     body: &'a Template,
     names: &'a [Name],
@@ -25,7 +25,7 @@ struct Members<'a> {
 
 impl<'a> Walk<'a> {
     /// Evaluates `request.target` and its dependencies during the apply, and returns the target's
-    /// value, which may be unknown. Errors in the dependencies are added to the walk's diagnostics.
+    /// value, which may be unknown. Errors in the dependencies are added to `self.report`.
     pub(crate) fn evaluate_late(mut self, request: &'a LateRequest) -> Result<Value, LateError> {
         (self.late, self.values.is_applying) = (Some(request), true);
         let module = self
@@ -159,9 +159,9 @@ impl<'a> Walk<'a> {
         self.plan_resources(&batch);
     }
 
-    /// When a single value is evaluated during the apply, returns whether `site` lies in another
-    /// instance of that value's module. An example is `module.a[1]` for a value in `module.a[0]`.
-    /// Nothing is read in those instances, because their dependencies may not exist yet.
+    /// Returns whether `site` is in a sibling of the module instance that `evaluate_late` is
+    /// evaluating. For example, `module.a[1]` is a sibling of `module.a[0]`. Nothing is read in a
+    /// sibling, because its dependencies may not exist yet.
     pub(super) fn is_beside_late_target(&self, site: Site) -> bool {
         self.late.is_some_and(|request| {
             let (target, own) = (request.target.module(), &self.values.module(site).address);

@@ -98,7 +98,8 @@ impl<'a> Walk<'a> {
         })
     }
 
-    /// Returns the reason to replace an object regardless of its attributes.
+    /// Returns the reason, if any, why the object must be replaced even if its attributes are
+    /// unchanged.
     pub(super) fn requested_replacement(
         &self,
         task: &InstanceTask<'a>,
@@ -175,7 +176,8 @@ fn computed_step(accessor: &AccessorKind, scope: &InstanceScope<'_>) -> Result<S
 }
 
 /// Builds the provider's first plan request for a managed instance; a replacement needs a second
-/// request. A tainted object is left out, so that the provider plans a creation.
+/// request. For a tainted object, the request has no prior state, so that the provider plans a
+/// creation.
 fn first_request(task: &InstanceTask<'_>) -> Option<PlanRequest> {
     if task.address.resource.mode != ResourceMode::Managed {
         return None;

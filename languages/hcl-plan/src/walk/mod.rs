@@ -148,9 +148,9 @@ impl<'a> Walk<'a> {
         self.values
     }
 
-    /// Validates the configuration before a plan. `stored` lists the resource blocks that already
-    /// have objects in the state. Their providers are not asked to validate them here, because the
-    /// plan does that.
+    /// Validates the configuration before a plan. Skips provider validation for the resource blocks
+    /// in `stored`. These blocks already have objects in the state, and are validated during
+    /// planning.
     pub(crate) fn evaluate_except(mut self, stored: impl Iterator<Item = ConfigResource>) {
         self.stored.extend(stored.map(|block| (block, Vec::new())));
         self.run();
@@ -251,9 +251,10 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Returns whether to evaluate a node, and marks the node as failed if not. When planning, the
-    /// dependents of a failed node are skipped. Validation and the console evaluate them, with an
-    /// unknown value for the failed node.
+    /// Returns whether a node should be evaluated. A skipped node is marked as failed.
+    ///
+    /// Planning skips a node if any of its dependencies failed. In validation and console mode, the
+    /// node is still evaluated, and the failed dependency has an unknown value.
     fn is_ready(&mut self, id: NodeId) -> bool {
         let mut dependencies = self.graph.nodes[id].dependencies.iter();
         let is_planning = matches!(self.mode, Mode::Plan | Mode::Destroy | Mode::Late);
@@ -307,7 +308,7 @@ impl<'a> Walk<'a> {
         InstanceScope::new(self.graph, &self.values, site)
     }
 
-    /// Returns the value of `result`, or reports its error for the module instance of `scope`.
+    /// Like `result.ok()`, but reports the error, tagged with the current module instance.
     fn accept<T>(&self, scope: &InstanceScope<'_>, result: Result<T, Diagnostic>) -> Option<T> {
         let report = |error: Diagnostic| self.report.push(error.in_module(scope.module()));
         result.map_err(report).ok()

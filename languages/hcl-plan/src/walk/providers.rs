@@ -1,4 +1,4 @@
-//! Configures providers, and selects the provider instance of a resource instance.
+//! Configures providers, and determines which provider instance manages each resource instance.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -48,7 +48,7 @@ impl Walk<'_> {
         }
     }
 
-    /// Returns whether the instances or the arguments of a provider are unknown.
+    /// Returns whether a `provider` block has an unknown value in its `for_each` or its arguments.
     pub(super) fn has_unknown_config(&self, node: &ProviderNode<'_>, module: ModuleId) -> bool {
         self.values.sites(module).any(|site| {
             let scope = self.scope(site);
@@ -117,7 +117,8 @@ impl Walk<'_> {
         diagnostics
     }
 
-    /// Returns the provider instance that manages the resource instance of `scope`.
+    /// Returns the provider instance that manages an instance of `resource`. `scope` is the
+    /// evaluation scope of that resource instance.
     pub(super) fn select_provider(
         &self,
         resource: &ResourceNode<'_>,

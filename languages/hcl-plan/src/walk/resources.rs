@@ -174,7 +174,7 @@ impl<'a> Walk<'a> {
         self.scope(detail.site).with_item(&detail.item)
     }
 
-    /// Checks the preconditions and evaluates the bodies.
+    /// Checks each instance's preconditions, and evaluates its arguments and nested blocks.
     fn evaluate_configs(&self, tasks: &mut [InstanceTask<'a>]) {
         for task in tasks.iter_mut().filter(|task| !task.failed) {
             let (node, scope) = (task.detail.node, self.task_scope(&task.detail));
@@ -214,8 +214,8 @@ impl<'a> Walk<'a> {
         }
     }
 
-    /// Combines each resource's instances into the value of a reference to the whole resource, such
-    /// as a tuple for `count`. The value is stored, so that references do not have to rebuild it.
+    /// Computes and caches the value that a reference such as `aws_vpc.a` evaluates to. The value
+    /// combines all instances of the resource, for example into a tuple for `count`.
     fn publish(&mut self, groups: Vec<Group>, tasks: &[InstanceTask<'a>]) {
         let mut tasks = tasks.iter().map(|task| &task.detail).peekable();
         for Group { id, site, keys } in groups {

@@ -38,11 +38,11 @@ pub(super) struct Task<'a, D> {
     /// The instance's evaluated arguments and nested blocks, including marks such as sensitivity.
     /// Unknown until they are evaluated, and always unknown for an object to delete.
     pub(super) config: Value,
-    /// Whether an error excludes the instance from the remaining steps.
+    /// Set after an error. The remaining steps skip this instance.
     pub(super) failed: bool,
-    /// Whether to skip provider calls for this instance. When planning, set if the instance is
-    /// known to be up to date. When validating before a plan, set if that plan will validate the
-    /// instance anyway.
+    /// Whether to skip provider calls for this instance. Planning skips instances that are known to
+    /// be up to date. The validation pass skips instances that will be validated during planning
+    /// anyway.
     pub(super) is_settled: bool,
     pub(super) detail: D,
 }
@@ -210,9 +210,9 @@ impl<'a> Walk<'a> {
     }
 }
 
-/// Converts a provider's errors and warnings to diagnostics that point to the source of the block,
-/// `template`. A provider may quote argument values, so every sensitive string in `secrets` is
-/// masked in the messages.
+/// Converts a provider's errors and warnings to diagnostics, with source locations from `template`.
+/// A provider may quote argument values, so every sensitive string in `secrets` is masked in the
+/// messages.
 pub(super) fn translate(
     failed: bool,
     diagnostics: Vec<ProviderDiagnostic>,

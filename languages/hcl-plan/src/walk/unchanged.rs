@@ -8,8 +8,8 @@ use crate::changes::{Action, ResourceChange};
 use crate::options::ConfiguredInstance;
 
 impl<'a> Walk<'a> {
-    /// Plans a no-op for each unchanged instance, without calling its provider. In a destroy plan,
-    /// only skips the refresh of up-to-date objects.
+    /// Plans a no-op for each unchanged instance, without calling its provider. A destroy plan
+    /// still deletes up-to-date objects, but does not refresh them first.
     pub(super) fn skip_unchanged(&self, tasks: &mut [InstanceTask<'a>]) {
         match self.mode {
             Mode::Plan => {}

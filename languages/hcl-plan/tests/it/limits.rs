@@ -1,4 +1,4 @@
-//! Large and deep configurations.
+//! Tests the planner on very large and deeply nested configurations.
 
 use anneal_definition::Limits;
 use anneal_definition::budget::Budget;

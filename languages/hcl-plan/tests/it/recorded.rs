@@ -8,8 +8,7 @@ use anneal_hcl_value::Value;
 
 use crate::harness::{Setup, render};
 
-/// The resource attributes that are included in the plans recorded from OpenTofu, and are therefore
-/// compared.
+/// The resource attributes to compare with OpenTofu's recorded plans, which contain no others.
 const SHOWN: [&str; 5] = ["content", "filename", "input", "output", "triggers"];
 
 type Sections<'a> = BTreeMap<&'a str, &'a str>;

@@ -9,8 +9,8 @@ use anneal_hcl_value::Value;
 
 use crate::harness::{Setup, actions};
 
-/// Reports that `fake_server.a` matches its stored state, and that its configuration is unchanged
-/// if `name` is `same`.
+/// A fake `AppliedConfigs`. Reports only `fake_server.a` as up to date, and treats any
+/// configuration with `name = "same"` as unchanged.
 struct SameName;
 
 impl AppliedConfigs for SameName {

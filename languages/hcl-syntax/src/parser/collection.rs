@@ -16,8 +16,7 @@ pub(super) struct ForHeader {
 }
 
 impl ForHeader {
-    /// Completes this header to the expression `[for ... in ... : value]`, without an `if`
-    /// condition.
+    /// Builds `[for ... in ... : value]` from this header and `value`, without an `if` condition.
     pub(super) fn yielding(self, value: Expr) -> Box<For> {
         Box::new(For {
             key_var: self.key_var,

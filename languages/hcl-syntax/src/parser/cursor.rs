@@ -1,4 +1,4 @@
-//! The position of a parser, and the tokens of the native syntax.
+//! Tracks the parser's position in the source, and scans the tokens of native (non-JSON) HCL.
 
 use crate::{
     diagnostic::Diagnostic,

@@ -1,4 +1,5 @@
-//! Builds an expression from the pieces of a template, by matching its directives.
+//! Builds an expression from the pieces of a template, pairing each `%{ if }` or `%{ for }` with
+//! its closing directive.
 
 use std::{iter::Peekable, vec};
 

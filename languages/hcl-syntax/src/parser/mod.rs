@@ -36,7 +36,8 @@ pub fn parse_expression(source: &Source) -> Result<Expr, Diagnostics> {
     parsed.map_err(|error| vec![*error])
 }
 
-/// Parses a source that holds a template without quotes, as read by `templatefile`.
+/// Parses the whole source as a string template, as `templatefile` does. The text is not enclosed
+/// in quotes.
 pub fn parse_template(source: &Source) -> Result<Expr, Diagnostics> {
     let parsed = parser_for(source).and_then(|mut parser| {
         let kind = parser.bare_template()?;

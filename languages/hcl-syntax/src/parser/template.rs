@@ -145,7 +145,7 @@ impl<'a> Parser<'a> {
         }
     }
 
-    /// Reads text up to the next sequence, closing quote or end of the line.
+    /// Reads literal text up to the next `${`, `%{`, closing quote or end of the line.
     fn literal_text(&mut self, quoted: bool) -> Parsed<String> {
         let mut text = String::new();
         loop {

@@ -9,10 +9,10 @@ use anneal_definition::budget;
 use super::check::can_convert;
 use crate::types::Type;
 
-/// Returns the type that all `types` convert to, if any, as for the arms of a conditional.
+/// Returns a common type that all `types` convert to, if any, as for the arms of a conditional.
 ///
-/// The result is [`Type::Dynamic`] if `types` mixes a dynamic type with non-primitive types of a
-/// single kind, such as lists.
+/// The result is [`Type::Dynamic`] if some types are dynamic and the rest are of the same
+/// non-primitive kind, for example all lists.
 pub fn unify(types: &[Type]) -> Option<Type> {
     let first = types.first()?;
     if types.iter().all(|ty| ty == first) {

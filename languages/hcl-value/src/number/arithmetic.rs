@@ -31,8 +31,8 @@ impl Number {
         self.checked_add(&other.negate())
     }
 
-    /// Multiplies two numbers. The precision grows to hold the product, up to that of a literal.
-    /// Fails for zero times infinity, and if the product is out of range.
+    /// Multiplies two numbers. The precision grows as needed to hold the product, up to
+    /// `LITERAL_PRECISION` bits. Fails for zero times infinity, and if the product is out of range.
     pub fn checked_mul(&self, other: &Self) -> Result<Self, Error> {
         if let Some(product) = self.small_result(other, i64::checked_mul) {
             return Ok(product);

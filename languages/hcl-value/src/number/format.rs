@@ -28,17 +28,17 @@ impl Decimal {
     /// Returns the shortest decimal that rounds back to `exact` at `precision` bits. `exact` must
     /// not be zero.
     fn shortest(exact: &Exact, precision: u32) -> Self {
-        // Fast path: if the exact decimal digits fit within the precision, at under four bits per
-        // digit, then every digit is significant and the exact form is the shortest.
+        // Fast path: a decimal digit needs fewer than four bits. If `precision` has room for all
+        // digits, every digit is significant, so the exact form is also the shortest.
         let digit_limit = exact.mantissa.bits() + exact.exponent.unsigned_abs();
         if digit_limit * 4 < u64::from(precision) {
             return Self::exact(exact.mantissa.magnitude(), exact.exponent);
         }
         let exponent = exact.magnitude() - i64::from(precision) - 1;
         let middle = exact.scaled_to(exponent).into_parts().1;
-        // Any decimal between `lower` and `upper`, the midpoints to the two adjacent floats, parses
-        // back to this number. Ties round to even, so the midpoints themselves qualify only if this
-        // number's mantissa is even.
+        // `lower` and `upper` lie halfway between this number and its neighbouring floats. Any
+        // decimal between them parses back to this number. Ties round to even, so the bounds are
+        // inclusive only if this number's mantissa is even.
         let inclusive = !middle.bit(1);
         let lower = Self::exact(&(&middle - 1u8), exponent);
         let upper = Self::exact(&(&middle + 1u8), exponent);

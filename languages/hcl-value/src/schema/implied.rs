@@ -20,7 +20,8 @@ impl Block {
         self.filled(|attribute| Value::null(attribute.implied_type()))
     }
 
-    /// Returns a value with empty nested blocks, in which `fill` supplies each attribute.
+    /// Builds an object for this schema, calling `fill` for the value of each attribute. Nested
+    /// blocks are empty.
     pub fn filled(&self, fill: impl Fn(&Attribute) -> Value) -> Value {
         let attributes = self.attributes.iter();
         let attributes = attributes.map(|(name, attribute)| (&**name, fill(attribute)));

@@ -1,4 +1,4 @@
-//! Exact equality, and the language's equality with unknown values.
+//! Implements Rust's `==`, which is exact, and HCL's `==`, whose result may be unknown.
 
 use std::sync::Arc;
 
@@ -23,8 +23,8 @@ impl PartialEq for Value {
 }
 
 impl Value {
-    /// The language's `==`, which never converts. The result may be unknown, and has the marks of
-    /// all parts of both operands.
+    /// Implements HCL's `==`, which never converts types. The result may be unknown, and inherits
+    /// every mark (such as sensitive) found anywhere in either operand.
     pub fn equals(&self, other: &Self) -> Self {
         let result = self.known_equals(other);
         let result = result.map_or_else(|| Self::unknown_not_null(Type::Bool), Self::bool);

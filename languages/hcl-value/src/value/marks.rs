@@ -75,14 +75,14 @@ impl Value {
         self
     }
 
-    /// Removes and returns the marks on the value itself. Parts keep their marks.
+    /// Removes and returns the top-level marks. Nested values keep their marks.
     pub fn unmark(&self) -> (Self, Marks) {
         let mut value = self.clone();
         value.marks = Marks::NONE;
         (value, self.marks)
     }
 
-    /// Removes the marks from the value and all its parts, and returns their union.
+    /// Removes marks recursively. Returns the unmarked value and the union of the removed marks.
     pub fn unmark_deep(&self) -> (Self, Marks) {
         let mut value = self.unmark().0;
         if value.contains_marks() {
@@ -96,7 +96,8 @@ impl Value {
         (self.unmark_deep().0, self.marked_paths())
     }
 
-    /// Returns the marked parts, with parents before their children.
+    /// Returns the path and marks of every marked value within `self`, parents before their
+    /// children.
     pub fn marked_paths(&self) -> Vec<(Path, Marks)> {
         let mut found = Vec::new();
         self.collect_marks(&mut Path::default(), &mut found);
@@ -117,8 +118,8 @@ impl Value {
         }
     }
 
-    /// Adds marks at the given paths. A path into a set marks the whole set. A path to a part that
-    /// does not exist is ignored, also if the path leads through a null or unknown value.
+    /// Adds marks at the given paths. A path into a set marks the whole set. A path is ignored if
+    /// it does not exist, or passes through a null or unknown value.
     #[must_use]
     pub fn mark_paths(&self, paths: &[(Path, Marks)]) -> Self {
         let paths = paths.iter().map(|(path, marks)| (&path.0[..], *marks));
@@ -148,7 +149,8 @@ impl Value {
     }
 }
 
-/// Makes attribute and key steps compare equal, because conversion turns objects into maps.
+/// Normalizes `.name` to `["name"]`, so that a path still matches after an object is converted to a
+/// map.
 fn as_key(step: Step) -> Step {
     match step {
         Step::Attribute(name) => Step::Key(name),

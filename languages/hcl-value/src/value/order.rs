@@ -7,8 +7,8 @@ use std::fmt::Write;
 
 use super::{Data, Value};
 
-/// When a set sorts objects or collections, numbers within them are compared to this many
-/// significant digits.
+/// Number of significant digits used to compare nested numbers when sorting a set of objects or
+/// collections.
 const ORDER_DIGITS: usize = 10;
 
 /// Puts the elements of a set in canonical order, and removes duplicates. The elements must have no
@@ -32,7 +32,8 @@ pub(super) fn canonical(mut items: Vec<Value>) -> Vec<Value> {
     items
 }
 
-/// Sets distinguish `-0` from `0`, although the two are equal.
+/// Returns whether `value` is `-0`. A set treats `-0` and `0` as distinct, although they compare
+/// equal.
 fn is_negative_zero(value: &Value) -> bool {
     (value.as_number()).is_some_and(|number| number.is_zero() && number.to_f64().is_sign_negative())
 }

@@ -6,11 +6,11 @@ use super::{Data, Value, to_nfc};
 use crate::number::Number;
 use crate::types::Type;
 
-/// If the exact length of an unknown collection is known and within this limit, the collection is
-/// represented as a known collection of unknown elements.
+/// An unknown collection whose length is certain is expanded to `[unknown, unknown, ...]`, up to
+/// this many elements.
 const MAX_EXPANDED_LENGTH: usize = 1 << 20;
-/// Characters that can safely end a known prefix, because Unicode normalization never combines them
-/// with a following character.
+/// Characters that Unicode normalization never combines with a following character. The known
+/// prefix of an unknown string can safely end with any of them.
 const DELIMITERS: &str = "-_:;/\\,.(){}[]|?!~ \t@#$%^&*+\"'";
 
 /// Constraints that an unknown value will satisfy once known, such as a string prefix or a numeric
@@ -33,7 +33,7 @@ pub struct Refinement {
     pub max_length: Option<usize>,
 }
 
-/// A bound of an unknown number.
+/// A lower or upper limit for a number whose exact value is not known yet.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Bound {
     /// The limit.

@@ -105,8 +105,8 @@ pub(crate) struct Blocks {
 
 struct Block {
     id: BlockId,
-    /// Describes the block's resources. Reused from the earlier compilation if the block is
-    /// skipped. Otherwise, the compiler passes fill in a new summary.
+    /// A summary of the block's resources. For a skipped block, this comes from the earlier
+    /// compilation. Otherwise, the summary is built during this compilation.
     summary: Arc<Summary>,
     /// The indices of the block's resources in the list of all compiled resources, before that list
     /// is sorted. `None` if the block is skipped.
@@ -156,11 +156,12 @@ impl Blocks {
         }
         for (path, content) in input.files {
             let digest = Hasher::default().add_bytes(content).finish();
-            // Changing `key` forces every block to be recompiled. Always hash the file's path,
-            // because a new file can shadow another file.
+            // `key` is the part of the cache key that all blocks share, so a change recompiles
+            // everything. Include every file path, because a new file can shadow another file.
             //
-            // With per-resource type aliases, hash the contents too. An alias is validated against
-            // the template that it replaces, and no block tracks changes to that template.
+            // If the environment overrides the type of individual resources, include the file
+            // contents too. An override is validated against the template that it replaces, and no
+            // block's own cache key covers that template.
             let is_shared = environment.registry.has_resource_aliases();
             key.add(&(path, is_shared.then_some(digest)));
             self.files.insert(path.clone(), digest);
@@ -168,22 +169,22 @@ impl Blocks {
         (self.shared_key, self.shared_location) = (key.finish(), location.finish());
     }
 
-    /// Returns `[inputs, positions]`, the hashers for detecting changes to a new block's inputs and
-    /// source positions. Both already include the stack-wide data.
+    /// Returns two hashers for computing a block's cache keys: the first for its inputs, the second
+    /// for its source positions. Both are seeded with the stack-wide data.
     ///
-    /// Returns `None` if incremental compilation is disabled, or if an enclosing block is still
-    /// being recorded. Blocks cannot nest.
+    /// Returns `None` if incremental compilation is disabled. Also returns `None` inside another
+    /// block, because blocks cannot nest.
     pub(crate) fn hashers(&self) -> Option<[Hasher; 2]> {
         let start = |digest: Digest| Hasher::default().add_bytes(&digest).clone();
         let can_open = self.is_enabled && self.open.is_none();
         can_open.then(|| [self.shared_key, self.shared_location].map(start))
     }
 
-    /// Marks the block `id` as skipped if its inputs are unchanged since the earlier compilation
-    /// and its compiled size is at most `max_bytes`. Otherwise, returns `None`.
+    /// Tries to skip compiling the block `id`. Succeeds if its inputs are unchanged since the
+    /// earlier compilation and its compiled size is at most `max_bytes`.
     ///
-    /// The result describes the side effects of compiling the block, such as the files used. The
-    /// caller must apply those effects itself.
+    /// On success, returns the block's saved `Expansion`. The caller must replay the side effects
+    /// listed in that record, such as marking files as used.
     pub(crate) fn skip(
         &mut self,
         id: &BlockId,
@@ -219,15 +220,15 @@ impl Blocks {
         self.open = None;
     }
 
-    /// If the block being compiled is a nested template, stops recording it, so that later
-    /// compilations cannot skip it. Unlike `abandon`, does nothing for a block of group members.
+    /// Excludes the current block from caching if the block is a nested template. Unlike `abandon`,
+    /// does nothing for a block of group members.
     pub(crate) fn abandon_template(&mut self) {
         self.open.take_if(|id| id.run.is_none());
     }
 
-    /// Finishes recording the block that `open` started, so that a later compilation can skip it.
-    /// `range` holds the indices of the block's resources. Does nothing if `abandon` was called in
-    /// between.
+    /// Ends the current block, and saves its summary so that a later compilation can skip the
+    /// block. `range` holds the indices of the block's resources. Does nothing if `abandon` was
+    /// called since `open`.
     pub(crate) fn close(&mut self, range: Range<usize>, describe: impl FnOnce() -> Expansion) {
         if let Some(id) = self.open.take() {
             let summary = Summary {
@@ -249,8 +250,8 @@ impl Blocks {
         });
     }
 
-    /// Disables incremental compilation. Any block that was already skipped must be compiled after
-    /// all, and the next compilation cannot reuse the results of this compilation.
+    /// Disables incremental compilation. Blocks that were already skipped must be recompiled, and
+    /// no results are saved for the next compilation.
     pub(crate) fn reject_all(&mut self) {
         self.is_enabled = false;
     }

@@ -53,9 +53,9 @@ pub(crate) trait ConditionResolver<'t> {
     fn is_defined(&self, name: &str) -> bool;
 }
 
-/// The resolver for an operand that `and` or `or` short-circuits. Checks that the condition names
-/// in the operand exist, but does not evaluate those conditions, because they may refer back to the
-/// condition being evaluated.
+/// Resolves condition names in an operand that is skipped by short-circuit evaluation. Checks that
+/// the conditions exist, but does not evaluate them, because they may refer back to the condition
+/// being evaluated.
 struct SkippedOperand<'r, 't>(&'r mut dyn ConditionResolver<'t>);
 
 impl<'t> ConditionResolver<'t> for SkippedOperand<'_, 't> {
@@ -302,8 +302,8 @@ fn function_holds<'t>(
 
 /// Evaluates a function call, such as `get_param`, that is used as a condition.
 ///
-/// A string result is normally treated as the name of another condition. An error about that name
-/// could reveal a secret, so a result from a hidden parameter must be a boolean.
+/// If the result comes from a hidden (secret) parameter, only a boolean is accepted. A string would
+/// be looked up as a condition name, and a failed lookup would print the secret.
 fn condition_value<'t>(
     node: NodeRef<'t>,
     entry: Entry<'t>,

@@ -25,9 +25,10 @@ pub(super) struct ExcerptResources<'x> {
 }
 
 impl<'x> ExcerptResources<'x> {
-    /// Creates the lookup for resource names. The source may be an excerpt, which leaves out
-    /// unchanged resources. The lookup covers both those resources and the resources `present` in
-    /// the source.
+    /// Creates the lookup for resource names.
+    ///
+    /// The source may be an *excerpt*: a template with its unchanged resources omitted. The lookup
+    /// finds the omitted resources as well as those in `present`.
     ///
     /// Reports an error and returns `None` if the source is an excerpt of a template that must be
     /// compiled in full.
@@ -72,9 +73,11 @@ impl<'x> ExcerptResources<'x> {
         Some(resources)
     }
 
-    /// Called after each resource is compiled. If the compiler looked up another resource that did
-    /// not become a dependency, the dependency graph does not show that link. The compiled resource
-    /// is then pinned: later compilations must not omit it, even if its source is unchanged.
+    /// Called after each resource is compiled. Pins the resource if necessary, so that later
+    /// compilations include it even if its source is unchanged.
+    ///
+    /// Pinning is necessary if compiling the resource inspected another resource without adding a
+    /// dependency on it. The dependency graph does not show such a link.
     pub(super) fn finish_resource(&self, position: Position, compiled: Option<&CompiledResource>) {
         let Some(context) = self.context else { return };
         let definition = compiled.and_then(|it| it.definition.as_ref());
@@ -133,8 +136,8 @@ impl Neighbours for ExcerptResources<'_> {
     }
 }
 
-/// Returns the names in the `moved` section that refer to resources left out of this compilation. A
-/// resource is left out if the source is an excerpt, which contains only changed resources.
+/// Returns the names in the `moved` section whose resources were omitted from the source because
+/// they are unchanged. Returns an empty list if the source is the full template.
 pub(super) fn omitted_in_moved<'t>(
     section: Option<NodeRef<'t>>,
     catalog: &dyn Catalog,

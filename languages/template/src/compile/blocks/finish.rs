@@ -11,9 +11,9 @@ use anneal_definition::{CompileIndex, Compiled, CompiledResource, Incremental, I
 use super::index::{BlockIndex, ResourceSummary};
 use super::{Block, BlockId, Blocks};
 
-/// Dependencies are often listed in the same order as the resources of a skipped block.
-/// `Depths::deepest` therefore scans this many resources after its previous match before falling
-/// back to a lookup by name. A longer scan would cost more than the lookup.
+/// Number of resources that `Depths::deepest` scans linearly before falling back to a lookup by
+/// name. Dependencies are often listed in sorted order, so the next name tends to be close to the
+/// previous name. A longer scan would cost more than the lookup.
 const LOOKAHEAD_RESOURCES: usize = 8;
 
 /// The depth of each compiled resource: the length of its longest dependency chain, including the
@@ -77,9 +77,9 @@ impl Blocks {
         mut compiled: Compiled,
         input: &Input<'_>,
     ) -> Result<Incremental, Vec<BlockId>> {
-        // Disable incremental compilation if a nested template has warnings, or if the list of
-        // warnings may be truncated. A template file's warnings are reported only for its first
-        // use, so skipping some uses could change the warnings.
+        // Disable incremental compilation if a nested template has warnings. A file's warnings are
+        // reported only the first time the file is expanded, so skipping an expansion could change
+        // them. A truncated list may hide such warnings, so treat that case the same way.
         let is_nested = |warning: &Problem| input.files.contains_key(&*warning.source);
         let warnings = &compiled.warnings;
         if warnings.len() >= input.limits.problems || warnings.iter().any(is_nested) {
@@ -112,12 +112,11 @@ impl Blocks {
         })
     }
 
-    /// Returns whether `block` was skipped by mistake, because its results from the earlier
-    /// compilation are no longer valid.
+    /// Returns whether `block` was skipped, but its cached results turned out to be outdated.
     ///
-    /// The checks include the depth of each dependency: the length of its longest dependency chain.
-    /// This also catches new cycles through skipped blocks. With unchanged depths, every resource
-    /// is deeper than its dependencies, which is impossible in a cycle.
+    /// The check compares the depth (length of the longest dependency chain) of each dependency
+    /// with the cached depth. This also detects a new cycle through the block. If no depth changed,
+    /// depths still decrease along every dependency edge, so no cycle can exist.
     fn is_stale(&self, block: &Block, depths: &Depths<'_>) -> bool {
         let mut dependencies = block.summary.dependency_depths.iter();
         block.is_skipped()

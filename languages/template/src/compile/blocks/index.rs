@@ -11,9 +11,9 @@ use anneal_definition::{CompileIndex, CustomCheck, Reference};
 
 use super::Digest;
 
-/// Number of consecutive member numbers in a block, the unit that incremental compilation skips.
-/// The size is a trade-off: resizing a group recompiles up to this many members, but every block
-/// adds about a microsecond to each compilation.
+/// Incremental compilation skips or recompiles group members in blocks of this size. The size is a
+/// trade-off: resizing a group recompiles up to this many members, but every block adds about a
+/// microsecond to each compilation.
 const MEMBERS_PER_BLOCK: u64 = 64;
 /// Estimated memory usage of a name in a collection, in bytes, excluding its characters.
 const NAME_BYTES: usize = 48;
@@ -32,8 +32,8 @@ pub(crate) fn member_run(name: &str) -> Option<u64> {
 pub(crate) struct BlockId {
     /// The path of the nested template or group, followed by a slash.
     pub(crate) prefix: Arc<str>,
-    /// For a block of group members, the index of their range of member numbers (see
-    /// [`member_run`]). `None` for a nested template.
+    /// Selects the group members in this block: run 0 is members 0 to 63, run 1 is 64 to 127, and
+    /// so on (see [`member_run`]). `None` if the block is a nested template.
     pub(crate) run: Option<u64>,
 }
 
@@ -87,22 +87,22 @@ impl<T> BlockMap<T> {
     }
 }
 
-/// The saved result of compiling a block (a nested template, or a range of group members). Holds
-/// digests of the block's inputs, and all results except the resources themselves. If the digests
-/// still match, a later compilation skips the block and uses this record.
+/// The cache entry for a compiled block (a nested template, or a range of group members). A later
+/// compilation skips the block if the digests of its inputs still match. The compiled resources
+/// themselves are not cached.
 #[derive(Clone, Default)]
 pub(crate) struct Expansion {
     pub(crate) key: Digest,
-    /// The saved `custom_checks` contain source positions, some of them outside the block. This
-    /// digest covers those outside positions. If the digest changes, a block with such checks is
-    /// recompiled.
+    /// Digest of the source positions of the block's inputs, such as parameter defaults.
+    /// `custom_checks` can point to these positions, so a block with such checks is recompiled if
+    /// this digest changes.
     pub(crate) location: Digest,
     pub(crate) files: Vec<String>,
-    /// For a block of group members, the root template's parameters that the members' provider
-    /// configuration uses.
+    /// The root template parameters used in the provider configuration of the group members.
+    /// Applies only if the block is part of a group.
     pub(crate) parameters: BTreeSet<String>,
-    /// The resources outside this block that its resources reference with `get_attr` or
-    /// `get_resource`.
+    /// The targets of the block's `get_attr` and `get_resource` calls, excluding targets inside the
+    /// block.
     pub(crate) referenced: BTreeSet<String>,
     pub(crate) types: BTreeSet<Arc<str>>,
     pub(crate) custom_checks: Vec<CustomCheck>,
@@ -124,11 +124,12 @@ pub(crate) struct Expansion {
 pub(super) struct Summary {
     pub(super) expansion: Expansion,
     pub(super) context: Digest,
-    /// Sorted by name.
+    /// The block's resources, sorted by name.
     pub(super) resources: Vec<ResourceSummary>,
-    /// The resources outside this block that its resources depend on. Recorded right after
-    /// expansion, so the set excludes what later passes add: implicit dependencies, and those of
-    /// the resources that represent nested templates and groups.
+    /// The block's dependencies on outside resources, as recorded right after expansion.
+    ///
+    /// Dependencies added by later passes are not included. Those passes add implicit dependencies,
+    /// and define the resource that represents each nested template or group.
     pub(super) needed: BTreeSet<String>,
     /// The `get_attr` and `get_resource` references that lead from this block's resources to
     /// resources outside the block.
@@ -146,7 +147,7 @@ pub(super) struct ResourceSummary {
     pub(super) name: Box<str>,
     /// The length of the longest chain of dependencies that starts at the resource.
     pub(super) depth: u32,
-    /// Whether no other resource in the block depends on this resource. Always false for disabled
+    /// `true` if this resource has no dependents within its block. Always `false` for disabled
     /// resources, nested templates and groups.
     pub(super) is_final: bool,
 }

@@ -1,10 +1,11 @@
-//! Adapts the compiler passes that follow expansion to incremental compilation.
+//! Supports incremental compilation in the passes that run after templates and groups are expanded.
 //!
 //! An unchanged block (a nested template, or a range of group members) is skipped, and so has no
 //! compiled resources. A pass reads the block's saved summary instead.
 //!
-//! Each pass also hashes the changes that it would make to a block into the block's `context`. If
-//! that digest differs from the earlier compilation, the block must be compiled after all.
+//! A pass may also need to modify a block, for example to add a dependency. Each block has a
+//! `context` digest that covers these modifications. If the digest differs from the earlier
+//! compilation, the block must be recompiled.
 
 use std::borrow::Cow;
 use std::cell::Cell;
@@ -20,10 +21,9 @@ use super::index::{ResourceSummary, Summary};
 use super::{Block, Blocks, Hasher};
 use crate::implicit::{ImplicitRules, Resource};
 
-/// The `get_attr` and `get_resource` references that enter or leave each block, the unit that
-/// incremental compilation can skip. Both maps are keyed by block index. `outgoing` holds the
-/// references that a block's resources make, and `incoming` holds the references to those
-/// resources.
+/// The `get_attr` and `get_resource` references that cross a block boundary, keyed by block index.
+/// Each reference is `outgoing` for the block that makes it, and `incoming` for the block that
+/// contains its target.
 #[derive(Default)]
 pub(crate) struct Requests {
     outgoing: BTreeMap<usize, BTreeSet<Reference>>,
@@ -31,8 +31,8 @@ pub(crate) struct Requests {
 }
 
 impl Requests {
-    /// Records that the resource `from` references `attribute` of `resource`, or the id of
-    /// `resource` if `attribute` is `None`. Ignores references within a block.
+    /// Records that `from` references `resource`. `attribute` is the attribute being read, or
+    /// `None` for the resource's id. Ignores references within a block.
     pub(crate) fn add(
         &mut self,
         blocks: &Blocks,
@@ -44,9 +44,9 @@ impl Requests {
         if source == target {
             return;
         }
-        // Being referenced does not change an ordinary resource. Only nested templates and groups
-        // are affected, because they provide just the referenced attributes. If the target block
-        // contains neither, do not record the reference for that block.
+        // A nested template or group is compiled with only the attributes that something
+        // references, so a new reference changes its definition. Other resources are unaffected.
+        // Track incoming references only for blocks that contain a nested template or group.
         let target = target.filter(|at| blocks.list[**at].summary.expansion.has_composites);
         for (block, requests) in [(source, &mut self.outgoing), (target, &mut self.incoming)] {
             if let Some(block) = block {
@@ -65,8 +65,8 @@ fn skipped<'b>(blocks: impl IntoIterator<Item = &'b Block>) -> impl Iterator<Ite
 }
 
 impl Blocks {
-    /// For each skipped block in `self.list[first..]`, yields the names of the resources outside
-    /// the block that its resources reference.
+    /// Yields the names of the resources referenced by the skipped blocks in `self.list[first..]`.
+    /// References within a block are not included.
     pub(crate) fn referenced_since(&self, first: usize) -> impl Iterator<Item = &String> {
         skipped(&self.list[first..]).flat_map(|it| &it.expansion.referenced)
     }
@@ -119,8 +119,8 @@ impl Blocks {
         self.skipped_from(name)?.first()
     }
 
-    /// If the resource `name` is in a skipped block, returns that block's resource summaries from
-    /// `name` to the end. Otherwise, returns `None`.
+    /// Looks up the resource `name` in the skipped blocks. Returns a slice that starts with its
+    /// summary and continues to the end of its block, or `None` if not found.
     pub(super) fn skipped_from(&self, name: &str) -> Option<&[ResourceSummary]> {
         let block = &self.list[*self.by_id.owner(name)?];
         skipped([block]).next()?.resources_from(name)
@@ -166,9 +166,9 @@ impl Blocks {
 
     /// Ensures that skipping a block cannot lose an implicit dependency.
     ///
-    /// A block that contains a possible target of such a dependency is never skipped. A block that
-    /// contains a possible dependent gets all targets hashed into its `context`, and so is
-    /// recompiled if they change.
+    /// Suppose that a rule makes resources of type A depend on resources of type B. A block that
+    /// contains a B is never skipped. A block that contains an A is recompiled if the Bs change,
+    /// because its `context` digest covers all of them.
     pub(crate) fn record_implicit(
         &mut self,
         resources: &[CompiledResource],
@@ -196,9 +196,9 @@ impl Blocks {
         let candidates = Hasher::default().add(&candidates).finish();
         for block in dependents {
             block.context.add_bytes(&candidates);
-            // Implicit dependency rules can read the properties of referenced resources. The
-            // block's digests do not cover properties outside the block, so a change to them would
-            // go unnoticed. If a rule reads any, mark the block as not reusable.
+            // An implicit dependency rule may follow a reference and read the properties of a
+            // resource outside this block. No digest would detect a change to those properties, so
+            // in that case the block must never be skipped.
             let reads_outside = Cell::new(false);
             let watched = |name: &str| {
                 reads_outside.set(reads_outside.get() || !block.id.contains(name));

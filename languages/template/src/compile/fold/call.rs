@@ -120,9 +120,9 @@ impl<'t> Folder<'_, 't, '_> {
             .map_err(|message| self.lazy_error(entry.key, message))
     }
 
-    /// Folds a function's arguments. Arguments that become part of the result are folded with the
-    /// result's schema, so that a file mode such as `0644` inside `map_merge` keeps its source
-    /// text.
+    /// Constant-folds a function's arguments. `schema` describes the function's result, and also
+    /// applies to arguments that end up in the result. For example, a file mode `0644` inside
+    /// `map_merge` keeps its source text.
     fn arguments(
         &mut self,
         function: Function,
@@ -134,9 +134,8 @@ impl<'t> Folder<'_, 't, '_> {
                 Function::MapMerge | Function::ListConcat | Function::ListConcatUnique,
                 NodeKind::List,
             ) => self.list(node, schema),
-            // Each copy of `template` becomes an item of the result, so use the item schema for
-            // that argument. A map with only one key may be a function call instead of the
-            // arguments, and is left to the last arm.
+            // The `template` argument of `repeat` produces the items of the result, so it gets the
+            // item schema. Skip single-key maps, which may be nested function calls.
             (Function::Repeat, NodeKind::Map) if node.len() > 1 => {
                 let item = schema.and_then(PropertySchema::item_schema);
                 let arguments = self.entries(node, |name| item.filter(|_| name == "template"))?;
@@ -171,19 +170,19 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Returns whether a null marker must be prepended to the arguments of `list_concat_unique`. If
-    /// so, also records the node so that the stored source includes the marker.
+    /// Returns whether to rewrite the arguments of `list_concat_unique` from `[a, b]` to `[null, a,
+    /// b]`. If so, also records the node so that the stored source gets the same rewrite.
     ///
-    /// As in Heat, the function keeps the first of several duplicates. Early releases kept the
-    /// last, and definitions stored by those releases must still give the same result. The leading
-    /// null identifies new calls and adds no items.
+    /// The null is a marker that makes the function keep the first of several duplicates, as Heat
+    /// does. Without the marker, the function keeps the last, so that definitions stored by early
+    /// releases still give the same result.
     pub(super) fn needs_keep_first_marker(&mut self, lists: NodeRef<'t>) -> bool {
         let first = lists.items().into_iter().flatten().next();
         let has_marker = first.is_some_and(|first| first.kind() == NodeKind::Null);
         let is_stored = !self.reporter.collector.has_positions(self.reporter.source);
-        // The leading null must also appear in the stored source, or recompiling would lose it.
-        // Provider configurations and other constant expressions are stored unmodified, so they get
-        // no marker.
+        // Prepend `null` to the arguments only if the stored source can be rewritten too.
+        // Otherwise, recompiling that source would give a different result. Provider configurations
+        // and other constant expressions are always stored unmodified.
         if has_marker || is_stored || self.constant.is_some() || self.place.is_in("providers") {
             return false;
         }
@@ -214,8 +213,8 @@ impl<'t> Folder<'_, 't, '_> {
         Ok(Value::List(lists))
     }
 
-    /// Warns about unquoted values in `params`, as in `str_replace`, that YAML changes when
-    /// parsing. For example, `0644` would be inserted as `420`.
+    /// Warns if YAML parsing changes an unquoted value in the `params` argument of a function such
+    /// as `str_replace`. For example, `0644` would be inserted as `420`.
     fn warn_about_params(&mut self, arguments: NodeRef<'t>) {
         let params = arguments.get("params").and_then(NodeRef::entries);
         for misread in params
@@ -262,8 +261,8 @@ impl<'t> Folder<'_, 't, '_> {
             NodeKind::Null => Ok(true),
             _ => holds(branches[0], self, &mut EvaluatedConditions(conditions)),
         };
-        // Errors counted in `lazy_errors` can be ignored if the value is never used. Heat always
-        // reports errors in the condition of an `if`, so remove those from the count.
+        // Reset `lazy_errors`, so that errors in the condition are reported even if the result of
+        // the `if` is never used. Heat does the same.
         self.uses.lazy_errors = lazy_errors;
         let chosen = if is_true? { 1 } else { 2 };
         // Scan the branch that is not taken, because a later parameter change may select it.

@@ -1,6 +1,8 @@
-//! Scans the parts of a template that a condition disables. These parts are still stored, because a
-//! later parameter change can enable them. The scan therefore records the same information as
-//! folding would: included files, and scalars that must keep their source text.
+//! Scans the parts of a template that are disabled by a false condition.
+//!
+//! These parts are not evaluated, but they are stored, because a later parameter change can enable
+//! them. The scan finds the data to store with them: included files, and the original spelling of
+//! scalars such as the file mode `0644`.
 
 use anneal_definition::PropertySchema;
 use anneal_definition::value::Value;
@@ -10,9 +12,9 @@ use crate::function::Function;
 use crate::tree::{Entry, NodeKind, NodeRef};
 
 impl<'t> Folder<'_, 't, '_> {
-    /// Scans a node that a condition disables, without evaluating it. Records the included files
-    /// and the scalars that must keep their source text, which are needed if a later parameter
-    /// change enables the node.
+    /// Scans a node that is disabled by a false condition, without evaluating it. A later parameter
+    /// change may enable the node, so this records its included files and the original spelling of
+    /// scalars such as `0644`.
     pub(crate) fn scan_disabled(&mut self, node: NodeRef<'t>, schema: Option<&PropertySchema>) {
         for (path, _) in included_files(node) {
             if let Some(content) = self.scope.files.get(path) {
@@ -96,11 +98,12 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Checks that YAML parsing has not altered a parameter whose exact spelling matters, such as
-    /// the file mode `0644` (see `check_verbatim`).
+    /// Validates a `get_param` call in a branch that is disabled by a false condition. Reports an
+    /// error if YAML parsing altered a value that must be used as written, such as the file mode
+    /// `0644` (see `check_verbatim`).
     ///
-    /// This `get_param` call is disabled by a condition, but must be checked now. Only the parsed
-    /// value is stored, so the spelling is lost by the time the call is enabled.
+    /// The check cannot wait until the branch is enabled, because only the parsed value (`420`) is
+    /// stored.
     fn check_disabled_parameter(&mut self, entry: Entry<'t>, schema: Option<&PropertySchema>) {
         let Some(schema) = schema else { return };
         let steps = match entry.value.kind() {
@@ -119,8 +122,7 @@ impl<'t> Folder<'_, 't, '_> {
             return;
         };
         if let Some(Some(parameter)) = self.scope.parameters.get(name) {
-            // Ignore the result: `check_verbatim` has already reported any error, and scanning a
-            // disabled node produces no value.
+            // Ignore the result: `check_verbatim` has already reported any error.
             let _ = self.check_verbatim(name, &path, parameter.hidden, schema, entry);
         }
     }

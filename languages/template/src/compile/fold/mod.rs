@@ -97,8 +97,8 @@ pub(crate) struct Uses {
     /// Total size of the values that `get_attr` calls have produced so far at compile time, in
     /// bytes.
     attribute_bytes: usize,
-    /// Number of errors marked with `mark_lazy` so far. Heat would detect these errors only when
-    /// the value is needed, not when the template is parsed.
+    /// Number of errors passed to `mark_lazy` so far. Heat raises such errors only if the value is
+    /// used. `catch_lazy` needs the count to tell whether any other errors occurred.
     lazy_errors: usize,
 }
 
@@ -122,8 +122,8 @@ pub(crate) struct Folder<'a, 't, 'c> {
     pub(crate) reporter: Reporter<'c>,
     pub(crate) place: FieldPath<'t>,
     pub(crate) uses: Uses,
-    /// Set where references to resources are not allowed. The string names that place in error
-    /// messages, for example "a provider configuration".
+    /// If `Some`, references to resources are not allowed. The string describes the context for
+    /// error messages, for example "a provider configuration".
     pub(crate) constant: Option<&'static str>,
 }
 
@@ -154,11 +154,11 @@ impl<'t> Folder<'_, 't, '_> {
         self.mark_lazy(reported)
     }
 
-    /// Runs `fold` for a value that may never be used, and intercepts the errors that Heat would
-    /// raise only on use (see [`Self::mark_lazy`]).
+    /// Runs `fold` and catches its *lazy* errors, which Heat raises only if the value is used (see
+    /// [`Self::mark_lazy`]).
     ///
-    /// If all errors from `fold` are of that kind, they are returned instead of being reported.
-    /// Otherwise, all errors stay reported.
+    /// If `fold` reports only lazy errors, removes them from the collector and returns them. If any
+    /// other error occurs, catches nothing.
     pub(crate) fn catch_lazy<T>(
         &mut self,
         fold: impl FnOnce(&mut Self) -> T,
@@ -170,8 +170,9 @@ impl<'t> Folder<'_, 't, '_> {
         (result, self.reporter.collector.withdraw(checkpoint, count))
     }
 
-    /// Folds a node. Returns `None` if an `if` without an else branch removes the value. `schema`
-    /// only determines how literals are interpreted, and is not validated here.
+    /// Constant-folds a YAML node to a value. Returns `None` if an `if` without an else branch
+    /// removes the value. `schema` only determines how literals are interpreted, and is not
+    /// validated here.
     pub(crate) fn fold(&mut self, node: NodeRef<'t>, schema: Option<&PropertySchema>) -> Folded {
         match node.kind() {
             NodeKind::List => {
@@ -217,7 +218,7 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Folds a node in a position where a value is required.
+    /// Constant-folds a node like `fold`, but reports an error if the node yields no value.
     pub(crate) fn fold_present(&mut self, node: NodeRef<'t>) -> Result<Value, Reported> {
         match self.fold(node, None)? {
             Some(value) => Ok(value),
@@ -228,7 +229,7 @@ impl<'t> Folder<'_, 't, '_> {
         }
     }
 
-    /// Folds a list whose items have the schema `inner`.
+    /// Constant-folds each item of a list. `inner` is the schema of the items.
     fn list(
         &mut self,
         node: NodeRef<'t>,
@@ -275,8 +276,7 @@ impl<'t> Folder<'_, 't, '_> {
             return;
         }
         for word in items().filter(is_word).filter_map(Misread::of) {
-            // Some booleans look like a mistake in any context, and the method `unquoted` has
-            // already warned about those. Warn only about the others.
+            // Avoid a duplicate warning if `Self::unquoted` already warns about this boolean.
             if !word.surprises(ExpectedType::Anything) {
                 let (source, path) = (self.reporter.source, self.place.text());
                 let collector = &mut *self.reporter.collector;
@@ -308,7 +308,8 @@ impl<'t> Folder<'_, 't, '_> {
     }
 
     /// Reports a single-key map whose key is a misspelt or unsupported function name. Heat reads
-    /// such a map as data, so this is only a warning where a map is valid.
+    /// such a map as data. If the schema accepts a map, this is therefore a warning instead of an
+    /// error.
     fn check_name(
         &mut self,
         entry: Entry<'t>,

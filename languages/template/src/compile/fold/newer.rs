@@ -1,5 +1,6 @@
-//! Handles functions that are newer than the template's version. Heat reads such a call as an
-//! ordinary map. Anneal evaluates a valid call, and reads only an invalid call as a map.
+//! Handles calls of functions that are newer than the template's version. Heat does not recognize
+//! these calls, and treats them as plain maps. Anneal tries to evaluate the call, and falls back to
+//! a plain map if the call is invalid.
 
 use anneal_definition::value::{Entries, Value};
 

@@ -1,4 +1,4 @@
-//! Folds and validates references to other resources: `get_resource` and `get_attr`.
+//! Compiles and validates references to other resources: `get_resource` and `get_attr`.
 
 use anneal_definition::body::GET_RESOURCE;
 use anneal_definition::problem::Reported;
@@ -130,7 +130,7 @@ impl<'a, 't> Folder<'a, 't, '_> {
             return value;
         };
         // Convert the full path `resource`, such as `web/server`, to a name within this template.
-        // That fails if a parent template passed in a reference to its own resource as a parameter.
+        // The result is `None` for a resource of a parent template, passed in through a parameter.
         let own = resource.strip_prefix(self.scope.level.path);
         let Some(Neighbour::Typed(schema)) = own.map(|name| self.scope.neighbours.neighbour(name))
         else {
