@@ -136,7 +136,7 @@ impl Engine {
         }
     }
 
-    /// Advances the action on `instance` by one stage. `reference` is this engine's view of state.
+    /// Advances the action on `instance` by one stage. `reference` models the engine's replica.
     pub fn step(
         &mut self,
         instance: InstanceId,
@@ -339,7 +339,7 @@ impl Engine {
             });
         let key = row.effect.as_ref().map_or(0, |effect| effect.key);
         // A probe compares the object with the properties that an interrupted action was applying.
-        // Those can be recomputed only if the inputs still have the same fingerprint.
+        // These properties can be recomputed only if the inputs are unchanged.
         let used = fingerprint(digest, &definition.references, &inputs);
         let target = row
             .effect

@@ -80,7 +80,7 @@ pub fn format_outcome(outcome: &Outcome) -> String {
     format!("{outcome:?}")
 }
 
-/// Appends the row changes that are useful for debugging to the trace.
+/// Appends changed rows to `trace`, omitting those that are not useful for debugging.
 pub fn append_row_changes(trace: &mut Vec<String>, old: &Rows, new: &Rows) {
     for (key, value) in new {
         if old.get(key) == Some(value) {

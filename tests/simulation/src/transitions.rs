@@ -270,10 +270,10 @@ fn check_absence_has_evidence(
     }
     let seen = match &command.kind {
         CommandKind::Report { items } => items.iter().any(|item| {
-            // Two kinds of report count as evidence. The first shows whether this instance's object
-            // exists. The second applies only if the instance was removed: another instance may
-            // have reported the same physical id, which proves that the other instance owns the
-            // object.
+            // A report can justify leaving `Unknown` in two ways. Usually, the report states
+            // whether this instance's object exists. Alternatively, another instance reports the
+            // same physical id. The object then belongs to that instance, and this instance may be
+            // removed.
             item.instance == id && is_observation(&item.result)
                 || new.is_none() && old.physical_id.is_some() && may_carry_physical_id(&item.result)
         }),
@@ -281,7 +281,7 @@ fn check_absence_has_evidence(
         | CommandKind::Import { .. }
         | CommandKind::ForgetHost { .. } => true,
         // `ForgetHost` may not remove all of the host's instances at once. Later `Advance` entries
-        // remove the rest, so the operator's decision justifies those removals too.
+        // remove the rest, so allow those removals too.
         CommandKind::Advance => old
             .host
             .as_ref()
@@ -319,7 +319,7 @@ fn may_carry_physical_id(result: &ActionResult) -> bool {
     )
 }
 
-/// Checks that a declined update leaves no new dependencies on the instance. An update is declined
+/// Checks that the instance gains no dependencies from a declined update. An update is declined
 /// when the assigned engine reports that it did not start the call. The check is skipped if the
 /// resource has settled in the meantime.
 fn check_declined_update(
@@ -395,7 +395,8 @@ fn check_deletion_irreversible(
     )
 }
 
-/// Checks that a newly assigned action was ready to start in the state `before` the log entry.
+/// Checks that an action was ready to start when it was assigned. `before` is the state just before
+/// the assignment.
 ///
 /// Actions in a chunk (an ordered batch) are exempt. They are assigned early, and the engine runs
 /// the preceding actions of the chunk first.

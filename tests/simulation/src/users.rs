@@ -40,7 +40,7 @@ pub struct SentRequest {
     pub wall_ms: u64,
 }
 
-/// The users' record of their declarations and requests.
+/// The simulated users. Records the requests they sent and the resources they declared.
 #[derive(Clone, Debug, Default)]
 pub struct Users {
     /// The resources that were declared in each revision of each stack.
@@ -67,7 +67,7 @@ impl Users {
         self.blueprint_at(stack, revision)
     }
 
-    /// Returns the blueprint of a revision. Revision 0 has an empty blueprint.
+    /// Returns the resources declared in a revision. Revision 0 declares none.
     pub fn blueprint_at(&self, stack: StackId, revision: Revision) -> Blueprint {
         self.archive
             .get(&(stack, revision))
@@ -216,8 +216,8 @@ impl Users {
     }
 }
 
-/// Returns the number of parts to declare when committing a change that was sent in parts. This is
-/// the highest part number in `entries` plus one, but at least two.
+/// Returns the part count for the commit of a staged change: the highest part number in `entries`
+/// plus one. The minimum is two, because `take_parts` always produces two parts.
 fn count_parts(entries: &[CommandKind]) -> u32 {
     let numbers = entries.iter().map(|entry| match entry {
         CommandKind::StagePart(part) => part.part + 1,

@@ -50,8 +50,8 @@ pub struct ProviderCapabilities {
 pub struct ObjectProperties {
     /// A property that can be updated in place.
     pub plain: u64,
-    /// The value written directly in the resource's definition. In contrast, the `plain` field also
-    /// includes values from the resource's dependencies.
+    /// The literal property value from the resource's definition. `plain` combines this value with
+    /// the values of the resource's dependencies.
     pub own: u64,
     /// A property that is fixed at creation.
     pub shape: u64,
@@ -119,8 +119,8 @@ pub struct Call {
     pub dependencies: BTreeSet<u64>,
     /// The calling engine, as `(member, incarnation)`.
     pub caller: (u64, u64),
-    /// False for a late call, which takes effect after the calling engine has lost its assignment.
-    /// A late call does not update the object's `dependencies`.
+    /// Whether the calling engine still holds its assignment when the call takes effect. If not,
+    /// the call does not update the object's `dependencies`.
     pub in_time: bool,
 }
 
@@ -173,14 +173,14 @@ pub struct World {
     /// Instances whose object may be deleted while other objects still depend on it, which is
     /// normally a violation. A `delete_first` replacement needs this exception, for example.
     pub early_delete_allowed: BTreeSet<u64>,
-    /// For each instance, the dependents that must be deleted before it. This order is enforced
-    /// even if `early_delete_allowed` lets the instance be deleted before its other dependents.
+    /// For each instance, the dependents that must be deleted first. `early_delete_allowed` does
+    /// not waive this requirement.
     pub cascade_deletes: BTreeMap<u64, BTreeSet<u64>>,
     /// Objects that must not be deleted, because no user has agreed to their deletion. Each entry
     /// is `(ownership tag, physical id)`. The protection applies even after the cluster has stopped
     /// tracking the object.
     guarded: BTreeSet<(u64, String)>,
-    /// Instances whose object a provider falsely reported as missing.
+    /// Instances for which a provider falsely reported "not found".
     denied: BTreeSet<u64>,
     /// The violations detected so far.
     pub violations: Vec<WorldViolation>,
@@ -227,9 +227,9 @@ impl World {
         }
     }
 
-    /// Returns whether the instance with this ownership tag has, or may have had, more than one
-    /// object. A duplicate counts even after it was deleted outside Anneal, because dependents may
-    /// still reference it.
+    /// Returns whether several objects exist, or may have existed, with this ownership tag. A
+    /// duplicate counts even after it was deleted outside Anneal, because dependents may still
+    /// reference it.
     fn may_have_duplicate(&self, tag: u64) -> bool {
         let created_late = self.overrun.contains(&tag) && self.missing_allowed.contains(&tag);
         created_late || self.objects.values().filter(|o| o.tag == tag).count() > 1
@@ -393,8 +393,9 @@ impl World {
         }
     }
 
-    /// Exempts the instance from the check that a dependency's object exists whenever a dependent
-    /// is created or updated. Used, for example, for types that never have an external object.
+    /// Allows dependents of `instance` to be created or updated while `instance` has no object,
+    /// which is normally a violation. Used, for example, for types that never have an external
+    /// object.
     pub fn allow_missing_object(&mut self, instance: u64) {
         self.missing_allowed.insert(instance);
     }
@@ -458,9 +459,9 @@ impl World {
         self.overrun.contains(&object.tag) && !self.reported_ids.contains(&id)
     }
 
-    /// Called when the cluster removes an instance. If the instance leaves objects behind, clears
-    /// their dependency lists. Otherwise, deleting a former dependency would be reported as an
-    /// out-of-order delete.
+    /// Called when the cluster stops tracking an instance. Clears the dependency lists of any
+    /// objects that the instance leaves behind, so that their dependencies can later be deleted
+    /// without a violation.
     pub fn release(&mut self, tag: u64, instance: u64) {
         for object in self
             .objects

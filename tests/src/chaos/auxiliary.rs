@@ -44,13 +44,13 @@ pub(super) struct ClientTargets<'a> {
     pub(super) entrance: ClusterConnector,
     /// The cloud that holds the objects.
     pub(super) outside: &'a CloudConfig,
-    /// Names of the stacks of the main load.
+    /// Names of the stacks that the main workload writes to.
     pub(super) stacks: Vec<String>,
 }
 
 impl AuxiliaryClients {
-    /// Starts the clients. The writers stop with the load, and the other clients run until
-    /// [`Self::finish`].
+    /// Starts the clients. Writers run until the `load` pacer is stopped. All other clients run
+    /// until [`Self::finish`].
     ///
     /// # Errors
     ///

@@ -40,7 +40,7 @@ pub struct CheckResults {
     pub undecided: Vec<String>,
     /// Number of reads that a member served from its own, possibly stale replica.
     pub local_reads: usize,
-    /// Number of watch recordings and event listings.
+    /// Number of recorded event sequences, from both watch streams and list requests.
     pub watches: usize,
     /// Number of distinct events received.
     pub events: usize,
@@ -91,8 +91,8 @@ impl CheckResults {
     }
 }
 
-/// Appends the events of the resource to a finding that starts with `STACK/RESOURCE`, so that a
-/// rare failure can be explained from the report alone.
+/// If the violation message `finding` starts with `STACK/RESOURCE`, appends that resource's events.
+/// This lets a rare failure be diagnosed from the report alone.
 fn with_resource_events<'a>(finding: String, events: impl Iterator<Item = &'a Event>) -> String {
     let subject = finding.split(' ').next().and_then(|it| it.split_once('/'));
     let own = events.filter(|event| subject == Some((&event.stack, &event.resource)));
@@ -179,9 +179,8 @@ fn check_era(evidence: &Evidence, journal: &[Record], results: &mut CheckResults
         non_monotonic_reads(&evidence.local, &evidence.restarts),
     );
     let made = acknowledged_revisions(&evidence.operations);
-    // `committed` so far holds the revisions for which an event was recorded. An event can be
-    // missed if no watcher was connected, so also add the revisions that were acknowledged to
-    // clients.
+    // `committed` was built from recorded events, but an event can be missed if no watcher was
+    // connected. Add the revisions that were acknowledged to clients.
     let acknowledged = made.iter().map(|item| (item.id, item.revision));
     let mut committed: BTreeSet<_> = committed.into_keys().chain(acknowledged).collect();
     committed.extend(revisions_lost_in_disaster(evidence, &committed));
@@ -365,10 +364,11 @@ fn acknowledged_revisions(operations: &[ClientOperation]) -> Vec<AcknowledgedRev
 
 /// Returns the revisions whose events may have been lost when the cluster was destroyed.
 ///
-/// The harness downloads all events before it destroys the cluster, but clients keep writing. A
-/// later revision can commit without its event reaching any watcher. Such a revision is returned if
-/// a replica read saw it after the download began, and a write with an unknown outcome could have
-/// created it.
+/// The harness downloads all events before destroying the cluster. Clients keep writing in the
+/// meantime, so the last revisions may have no recorded event.
+///
+/// The candidates are the revisions that clients read from a replica after the download began. A
+/// candidate is returned only if writes with unknown outcomes could account for it.
 fn revisions_lost_in_disaster(
     evidence: &Evidence,
     committed: &BTreeSet<(u64, u64)>,
@@ -394,10 +394,9 @@ fn revisions_lost_in_disaster(
         .iter()
         .partition(|read| read.returned_ns < archived_ns);
     let mut lost: Vec<_> = after.into_iter().filter_map(explained).collect();
-    // `lost` lists revisions whose events may have been destroyed with the cluster. The harness
-    // downloaded the events beforehand, so only revisions newer than that download can be lost this
-    // way. If a stack also lacks a revision that a client read before the download, the cause is
-    // different. Remove that stack's revisions from `lost`.
+    // The download must cover every revision that a client read before the download began. If a
+    // stack fails this check, destroying the cluster does not explain its missing events, so remove
+    // the stack from `lost`.
     for seen in before.into_iter().filter_map(|read| read.seen.as_ref()) {
         let later = (seen.id, seen.revision)..=(seen.id, u64::MAX);
         if committed.range(later).next().is_none() {
@@ -409,10 +408,9 @@ fn revisions_lost_in_disaster(
 
 /// Returns whether the recorded event streams should contain the event for `write`.
 ///
-/// The exact log index of `write` is unknown, so the streams must cover every index that `write`
-/// could have. The lower bound is just above the highest index that any client had seen when
-/// `write` was sent. The upper bound is `index`, from the response. The actual index can be lower
-/// if the request was retried.
+/// The write's exact log index is unknown, because a retried request returns a later `index`. The
+/// streams must therefore cover the whole possible range, `(seen, index]`. Here, `seen` is the
+/// highest index that any client had seen when `write` was sent.
 fn must_have_event(
     evidence: &Evidence,
     write: &ClientOperation,
@@ -487,9 +485,8 @@ fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>
             continue;
         };
         let index = match outcome {
-            // Prefer the log index from the write's event, which `committed` holds. The response is
-            // less precise: if the client looked up the outcome later, the index in the response
-            // can be much higher than the write's own index.
+            // Prefer the log index in `committed`, which comes from the write's event. The index in
+            // the response can be much higher if the client looked up the outcome later.
             Outcome::Ok {
                 stack_id,
                 revision,
@@ -533,8 +530,8 @@ fn wanted(content: &super::content::Content) -> BTreeMap<String, Option<u64>> {
     values.collect()
 }
 
-/// Returns the possible effects of rollbacks to a revision whose content the client did not know.
-/// The checker assumes that such a rollback may restore any value that the stack ever declared.
+/// Returns the possible effects of rollbacks whose target content is unknown. The checker assumes
+/// that such a rollback may restore any value that the stack ever declared.
 fn rollbacks(operations: &[ClientOperation], changes: &[Change]) -> Vec<Change> {
     let mut back = Vec::new();
     for operation in operations {

@@ -3,8 +3,8 @@
 //! These stacks use their own namespace and simulated cloud, because the main checkers understand
 //! only stacks declared by templates.
 //!
-//! A client does not always learn whether its apply succeeded. Each client therefore tracks every
-//! content that its stack could have.
+//! A client does not always learn whether its apply succeeded. Each client therefore tracks all
+//! states that its stack could be in.
 
 use std::{
     fmt::Write as _,
@@ -42,8 +42,8 @@ const STACKS: [&str; 2] = ["anywhere", PINNED];
 /// Range of the pause between two operations on a stack, in milliseconds.
 const PAUSE_MS: (u64, u64) = (300, 2_500);
 
-/// Some runs give each client a quota of operations. A Terraform apply counts as this many
-/// operations. An apply costs more than an ordinary write because the plan is computed twice.
+/// How many operations a Terraform apply consumes from the client's quota, in runs that have
+/// quotas. An apply costs more than an ordinary write because the plan is computed twice.
 const GRANTS_PER_WRITE: u32 = 3;
 
 /// How long the cloud takes to handle each call, in milliseconds. The delay gives injected faults a
@@ -61,9 +61,9 @@ pub(super) struct ConfigurationTarget {
 #[derive(Clone, Debug)]
 struct History {
     stack: &'static str,
-    /// Every content that the stack may currently have. The first entry comes from the last
-    /// acknowledged change. The other entries come from later changes whose outcome is unknown.
-    /// Empty content represents a destroy.
+    /// The states that the stack could be in. The first entry comes from the last acknowledged
+    /// change, and the rest from later changes whose outcome is unknown. An empty `Content` means
+    /// that the stack was destroyed.
     possible: Vec<Content>,
     acknowledged: usize,
 }
@@ -178,9 +178,9 @@ impl Applier {
                 history.possible = vec![content];
                 history.acknowledged += 1;
             }
-            // The cluster rejected the plan as stale and changed nothing, so remove `content` from
-            // the possible states. A destroy (empty `content`) is the exception: the rejection may
-            // come after all resources were already removed.
+            // A plan that is rejected as stale normally has no effect, so remove `content` from the
+            // possible states. Keep the entry for a destroy (empty `content`), which may be
+            // rejected after all resources were already removed.
             Err(error) if is_stale(&error) && !content.is_empty() => drop(history.possible.pop()),
             Ok(_) | Err(_) => {}
         });
@@ -275,8 +275,8 @@ impl Run {
         }
     }
 
-    /// Deletes the stacks after a disaster, and removes the objects that the new cluster does not
-    /// know about.
+    /// Cleans up after disaster recovery. Deletes the stacks through the recovered cluster, then
+    /// removes any remaining objects directly from the cloud.
     pub(super) async fn purge_configurations(
         &mut self,
         recovery: RecoveryPoint,

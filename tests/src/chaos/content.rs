@@ -233,8 +233,8 @@ fn hosted(name: &str, item: &Item, stack: &str) -> Value {
     json!({ "type": "rehearsal_thing", "properties": properties })
 }
 
-/// Returns whether the resource searches the cloud for its object by name, instead of by ownership
-/// tag. This is true for names that end in an odd digit.
+/// Returns whether Anneal looks up this resource's object by name instead of by ownership tag. To
+/// exercise both methods, the harness uses lookup by name for names that end in an odd digit.
 ///
 /// A cluster that was rebuilt after a disaster does not know the old tags. Such a cluster can adopt
 /// only the objects that are found by name.
@@ -243,7 +243,7 @@ fn is_found_by_name(name: &str) -> bool {
 }
 
 /// Returns whether a cluster that was bootstrapped after a disaster can find and adopt the object.
-/// The object must be looked up by name, and not be managed by a Terraform provider.
+/// This works only for non-Terraform resources that look up their object by name.
 pub(super) fn is_adoptable(object: &Object) -> bool {
     !is_by_provider(&object.instance) && is_found_by_name(&object.body.name)
 }

@@ -113,8 +113,8 @@ impl Run {
         Ok(())
     }
 
-    /// Records the permissions to delete objects that the clients' requests implied. A checker
-    /// later verifies that every deletion was permitted.
+    /// Records which deletions each client request permitted. A checker later compares these
+    /// permissions with the actual deletions.
     fn record_client_consent(&mut self) {
         let (now_us, now_ns) = (now_us(), now_ns());
         let wall_us =

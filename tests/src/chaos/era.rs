@@ -74,9 +74,8 @@ impl Rebootstrap {
     /// cluster's writes that may have survived, then the first reads from the new cluster. If the
     /// recovered state is valid, the history is linearizable.
     ///
-    /// A write may have survived even if its response has a log index beyond the last recovered
-    /// entry. That index may belong to a retry rather than to the original entry. Such a write is
-    /// included with an unknown outcome.
+    /// A write that was acknowledged at an index beyond the recovered log gets an unknown outcome.
+    /// The index may come from a retry, so the original, earlier entry may still have survived.
     pub(super) fn history(&self, operations: &[ClientOperation]) -> Vec<ClientOperation> {
         let known = |operation: &ClientOperation| {
             let ClientAction::Changed { outcome, .. } = &operation.did else {

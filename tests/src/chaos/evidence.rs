@@ -51,10 +51,11 @@ pub struct Evidence {
     pub local: Vec<LocalRead>,
     /// Status samples, in order for each member.
     pub samples: Vec<Sample>,
-    /// Events received by watchers, and the event listings taken at the end.
+    /// Events received by watchers, plus the events fetched with list requests at the end of the
+    /// run.
     pub watches: Vec<Recording>,
-    /// The extent of the event history that the harness downloaded: the stacks and the range of log
-    /// indexes. Within that extent, `watches` must contain every event.
+    /// The stacks and log index range for which the harness downloaded all events. None of these
+    /// events may be missing from `watches`.
     ///
     /// `None` in runs that use the previous release's binary.
     pub archive: Option<Archive>,
@@ -160,7 +161,8 @@ fn write<T: Serialize>(path: &Path, records: &[T]) -> std::io::Result<()> {
     file.flush()
 }
 
-/// Reads a file with at most one record. Runs saved by older versions of the harness lack the file.
+/// Reads a file with at most one record. Returns `None` if the file is missing, because older
+/// versions of the harness did not write it.
 fn read_optional<T: DeserializeOwned>(path: &Path) -> Result<Option<T>, String> {
     match path.exists() {
         true => Ok(read(path)?.pop()),

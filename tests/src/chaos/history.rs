@@ -1,5 +1,5 @@
-//! Tracks the requests sent for a stack and their outcomes, to work out which contents the stack
-//! could now have.
+//! Tracks the requests sent for a stack and their outcomes, to work out which states the stack
+//! could be in. A state is the set of declared resources (`Content`).
 
 use std::collections::BTreeSet;
 
@@ -7,8 +7,9 @@ use serde::{Deserialize, Serialize};
 
 use super::content::{Content, Patch};
 
-/// Maximum number of candidate contents to track. Requests with unknown outcomes add candidates,
-/// and beyond this limit the harness gives up because the history is too ambiguous to check.
+/// Maximum number of possible stack states to track. Each request with an unknown outcome adds
+/// possibilities. Beyond this limit, the harness gives up because the history is too ambiguous to
+/// check.
 const MAX_POSSIBILITIES: usize = 20_000;
 
 /// A write request for a stack.
@@ -62,8 +63,8 @@ impl StackRequest {
             (Self::Create(_), Some(_)) => None,
             (Self::Create(content) | Self::Up(content), _) => Some(Some(content.clone())),
             (Self::Patch(patch), Some(before)) => patch.apply_to(before).map(Some),
-            // Accept a rollback even if `before` is `None`. The stack's deletion may still be in
-            // progress, and such a stack can be rolled back.
+            // `before` becomes `None` as soon as a delete is accepted. A stack can still be rolled
+            // back while its deletion is in progress, so accept a rollback in that case too.
             (Self::Rollback { content, .. }, _) => Some(Some(content.clone())),
             (Self::Delete, _) => Some(None),
             (Self::Pause | Self::Resume, _) => Some(before.clone()),
@@ -84,7 +85,8 @@ pub enum Outcome {
         revision: u64,
         /// Whether the request created a new revision.
         changed: bool,
-        /// The log index of the change. The response to a retried request carries a later index.
+        /// The log index in the response. For a retried request, this can be higher than the index
+        /// at which the change was first applied.
         index: u64,
     },
     /// The request was rejected for the given reason.
@@ -98,7 +100,7 @@ pub enum Outcome {
 pub struct WriteRecord {
     /// When the request was sent, in microseconds since the Unix epoch.
     pub asked_us: u64,
-    /// When the response arrived, on the same clock.
+    /// When the response arrived, in microseconds since the Unix epoch.
     pub answered_us: u64,
     /// When the request was sent, in nanoseconds on the monotonic clock.
     pub called_ns: u64,
@@ -146,11 +148,11 @@ pub(super) fn in_commit_order(operations: &[WriteRecord]) -> Vec<&WriteRecord> {
     ordered
 }
 
-/// The set of contents that a stack could have, given the responses received so far.
+/// The states that a stack could be in, given the responses received so far.
 #[derive(Clone, Debug)]
 pub struct ExpectedContent {
-    /// Every content that the stack could have had immediately after its last acknowledged change.
-    /// `None` means that the stack does not exist.
+    /// The possible states of the stack immediately after its last acknowledged change. `None`
+    /// means that the stack does not exist.
     possible: Vec<Option<Content>>,
     /// Stack id and revision of the last acknowledged change.
     at: Option<(u64, u64)>,
@@ -170,8 +172,8 @@ impl Default for ExpectedContent {
 }
 
 impl ExpectedContent {
-    /// Returns the stack's content after the last acknowledged change, or `None` if that content is
-    /// ambiguous.
+    /// Returns the stack's state after the last acknowledged change. Returns `None` if requests
+    /// with unknown outcomes leave several states possible.
     pub fn certain(&self) -> Option<&Option<Content>> {
         match self.possible.as_slice() {
             [one] => Some(one),
@@ -179,8 +181,8 @@ impl ExpectedContent {
         }
     }
 
-    /// Returns a best guess at the stack's content after the last acknowledged change. If several
-    /// contents are possible, picks the last in the list.
+    /// Returns a best guess at the stack's state after the last acknowledged change: the last entry
+    /// of `self.possible`.
     pub fn likely(&self) -> Option<&Option<Content>> {
         self.possible.last()
     }
@@ -190,11 +192,12 @@ impl ExpectedContent {
         self.at
     }
 
-    /// Updates the possible contents with the outcome of a request.
+    /// Records the outcome of a request, and updates the set of states that the stack could be in.
     ///
     /// # Errors
     ///
-    /// Returns an error if an acknowledged change is inconsistent with every possible content.
+    /// Returns an error if the cluster acknowledged a change that is impossible in all of those
+    /// states.
     pub fn record(&mut self, request: &StackRequest, outcome: &Outcome) -> Result<(), String> {
         if !request.revises() {
             return Ok(());
@@ -234,13 +237,12 @@ impl ExpectedContent {
         }
     }
 
-    /// Returns every content that the stack could have had just before an acknowledged request.
-    /// `revision` is the revision in the response, and `changed` is true if the request created
-    /// that revision.
+    /// Returns the possible states of the stack just before an acknowledged request. `revision` is
+    /// the revision in the response, and `changed` is true if the request created that revision.
     ///
-    /// Revision numbers may have a gap since the previous acknowledgement. Requests with unknown
-    /// outcomes must have created the missing revisions, so the result includes their possible
-    /// effects.
+    /// For example, suppose that revision 3 was acknowledged last and this request created revision
+    /// 5. A request with an unknown outcome must have created revision 4, so the result includes
+    /// the effect of each such request.
     fn contents_before(
         &self,
         stack_id: u64,
@@ -263,8 +265,8 @@ impl ExpectedContent {
         self.possible.contains(&None) || self.unknown.contains(&StackRequest::Delete)
     }
 
-    /// Returns every content that the stack can reach from a content in `from`. Tries all sequences
-    /// of at most `steps` requests from `self.unknown`, the requests whose outcome is unknown.
+    /// Returns all states that can result from applying at most `steps` requests to a state in
+    /// `from`. The requests are those with unknown outcomes, tried in every order.
     fn reachable(&self, from: &[Option<Content>], steps: u64) -> Vec<Option<Content>> {
         let mut seen: BTreeSet<Option<Content>> = from.iter().cloned().collect();
         let mut frontier = from.to_vec();
@@ -288,13 +290,13 @@ impl ExpectedContent {
         seen.into_iter().collect()
     }
 
-    /// Returns the contents that the stack could have at the end of the run. `at` is its final id
-    /// and revision, or `None` if the stack does not exist.
+    /// Returns the possible states of the stack at the end of the run. `at` is its final id and
+    /// revision, or `None` if the stack does not exist.
     ///
     /// # Errors
     ///
-    /// Returns an error if the stack is older than an acknowledged change, or if it is missing
-    /// although no request could have deleted it.
+    /// Returns an error if the id or revision is lower than in an acknowledged change, or if the
+    /// stack is missing although no request could have deleted it.
     pub fn final_contents(&self, at: Option<(u64, u64)>) -> Result<Vec<Option<Content>>, String> {
         let Some((stack_id, revision)) = at else {
             return if self.may_be_gone() {

@@ -128,10 +128,10 @@ impl Run {
                 (history.stack.clone(), possible.unwrap_or_default())
             };
             let actual = exists.get(&stack).cloned().unwrap_or_default();
-            // Resubmitting needs the stack's exact content, but `possible` may hold several
-            // candidates. Keep those that match the objects in the cloud, and skip the stack unless
-            // exactly one remains. Several can match if they differ only in `CloudProtocol`, which
-            // the objects do not reveal.
+            // Resubmitting needs the stack's exact declaration, so narrow down `possible` by
+            // comparing with the objects in the cloud. Skip the stack unless exactly one
+            // declaration matches. Several can match, because an object does not show which
+            // `CloudProtocol` manages it.
             let fit = possible
                 .into_iter()
                 .flatten()

@@ -28,8 +28,8 @@ pub(super) const SHORT_TIMEOUT: Duration = Duration::from_millis(800);
 /// Maximum number of retries of a request whose outcome is unknown.
 const MAX_RETRIES: u32 = 3;
 
-/// Interval between background drift checks, in milliseconds. Their total cost grows with the run's
-/// duration, so a much shorter interval would add to the overload of a slow machine.
+/// Interval between background drift checks, in milliseconds. On a slow machine, a run takes longer
+/// and so performs more checks. A much shorter interval would overload such a machine further.
 pub(super) const OBSERVE_MS: u64 = 10_000;
 
 /// Range of the pause between two operations on a stack, in milliseconds.
@@ -41,7 +41,7 @@ pub(super) struct StackHistory {
     pub(super) stack: String,
     /// Writes in call order.
     pub(super) writes: Vec<WriteRecord>,
-    /// The contents that the stack may have after these writes.
+    /// The states that the stack could be in after these writes.
     pub(super) expected: ExpectedContent,
     /// Responses that contradict the history. Each indicates a bug in Anneal.
     pub(super) violations: Vec<String>,
@@ -67,8 +67,8 @@ impl StackHistory {
         self.writes.push(done);
     }
 
-    /// Replaces the unknown outcome of the operation at `position`, and recomputes the stack's
-    /// possible contents.
+    /// Replaces the unknown outcome of the write at `position` with `outcome`, and recomputes
+    /// `self.expected`.
     fn settle(&mut self, position: usize, outcome: Outcome) {
         let done = &mut self.writes[position];
         (done.answered_us, done.returned_ns) = (now_us(), now_ns());
@@ -291,8 +291,8 @@ pub(super) fn pause(chance: &mut SeededRng, (shortest, longest): (u64, u64)) -> 
     Duration::from_millis(chance.between(shortest, longest))
 }
 
-/// Like [`await_outcome`], but returns an unknown outcome as soon as the harness aborts the clients
-/// because the cluster was destroyed.
+/// Like [`await_outcome`], but stops waiting and returns an unknown outcome if the client is
+/// aborted. The harness aborts all clients when it destroys the cluster.
 pub(super) async fn send_unless_aborted(
     quota: &Quota,
     within: Duration,
@@ -364,9 +364,9 @@ pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
 /// Returns the overall outcome of a request that was sent twice. `first` is the unknown outcome of
 /// the first attempt, and `second` is the outcome of the retry.
 ///
-/// Normally returns `second`. Returns `first` if the retry does not reveal whether the first
-/// attempt was applied. That happens when the cluster is unavailable, and when a no-op rollback is
-/// answered without a log entry.
+/// Normally returns `second`. The outcome stays unknown if the retry found the cluster unavailable,
+/// or was a rollback that changed nothing. Such a rollback bypasses the log, so its response does
+/// not show whether the first attempt was applied.
 pub(super) fn outcome_after_retry(
     first: Outcome,
     second: Outcome,

@@ -33,8 +33,8 @@ pub(super) struct LiveStack {
     /// The stack id, or 0 if a request with an unknown outcome created the stack and no client has
     /// seen the id yet.
     id: u64,
-    /// The highest id that clients saw for earlier stacks with this name. This stack's id must be
-    /// higher.
+    /// Exclusive lower bound for this stack's id: the highest id seen for any earlier stack with
+    /// the same name.
     previous_id: u64,
     paused: bool,
     /// Whether deletion has started. The stack can then disappear at any time.
@@ -45,7 +45,7 @@ pub(super) struct LiveStack {
 /// The content of every revision, oldest first. The last entry is the current revision.
 #[derive(Clone)]
 struct RevisionHistory {
-    /// Hash of all contents in order, used for cheap comparison.
+    /// Hash of the `contents` field, used for cheap comparison.
     digest: u64,
     contents: Rc<Vec<Rc<Content>>>,
 }
@@ -125,8 +125,8 @@ impl LiveStack {
         })
     }
 
-    /// Returns the state after `content` is submitted, and whether it changed. A new revision is
-    /// created only if the content differs.
+    /// Returns the stack's state after `content` is submitted, and whether a new revision was
+    /// created. Unchanged content creates no revision, unless the stack is being deleted.
     fn declared(&self, content: &Content) -> (Stack, bool) {
         match content == self.content() && !self.deleting {
             true => (Stack::Present(self.clone()), false),

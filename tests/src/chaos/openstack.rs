@@ -147,8 +147,7 @@ async fn change(
         if quota.is_bounded() && grants.next().is_none_or(|n| n % GRANTS_PER_WRITE != 0) {
             continue;
         }
-        // The responses are not recorded. The run already uses its non-OpenStack stacks to check
-        // that acknowledged writes take effect.
+        // Ignore the responses. Other clients already check that acknowledged writes take effect.
         if chance.per_mille(100) {
             let request = RequestId::fresh();
             let _ = quota

@@ -21,15 +21,16 @@ const MARK_ADVICE: &str = "anneal resource mark";
 /// adopt. The objects' ids follow this text, separated by commas.
 const CANDIDATES_PREFIX: &str = "several objects from lost clusters: ";
 
-/// Whether the cluster is recovering from a disaster, which determines the problems that the
-/// simulated operator may fix.
+/// Whether the cluster is recovering from a disaster. The simulated operator may intervene in more
+/// ways during a recovery.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Situation {
     /// Normal operation. The simulated operator only approves actions and retries failures. Unlike
     /// after a disaster recovery, the operator does not tell Anneal which objects exist.
     Routine,
-    /// The cluster was destroyed and bootstrapped again. The operator also decides whether
-    /// interrupted creates left an object, and helps resources adopt existing objects.
+    /// The cluster was destroyed and bootstrapped again. In addition to the routine fixes, the
+    /// operator imports existing objects and tells Anneal whether an interrupted create produced an
+    /// object.
     AfterDisaster,
 }
 
@@ -63,8 +64,8 @@ impl Operator<'_> {
     /// Helps a stack converge. Approves the actions that are waiting for approval, then tries at
     /// most one fix, such as a retry, on each blocked resource.
     ///
-    /// Lists all resources before trying any fix. Each fix is chosen from the resource's error,
-    /// which a retry would clear.
+    /// The right fix depends on the resource's error. A retry clears errors, so all resources are
+    /// fetched before the first fix.
     pub async fn attend(&self, stack: &v1::Stack) -> Vec<Intervention> {
         let mut interventions = self.approve(stack).await;
         let has_hold = stack.counts.is_some_and(|counts| counts.on_hold > 0);
@@ -156,7 +157,8 @@ impl Operator<'_> {
     }
 
     /// Tells the cluster which object belongs to `instance`, whose state is unknown. Returns
-    /// whether the cluster accepted the answer, which requires the instance to be on hold.
+    /// whether the request succeeded. The request fails unless the instance is waiting for an
+    /// operator.
     ///
     /// Tries each cloud object with the resource's name, newest first, and skips objects that
     /// another instance owns. If no object remains, reports the instance as absent.
@@ -181,9 +183,9 @@ impl Operator<'_> {
             match reply.await {
                 Err(Error::Refused(refusal) | Error::AlreadyExists(refusal))
                     if refusal.reason == "physical_id_held" => {}
-                // Stop on success, and on any error except `physical_id_held`. After such an error,
-                // the object may still belong to this instance. Continuing could declare the
-                // instance absent, and Anneal would then create a duplicate.
+                // Only `physical_id_held` proves that the object belongs to another instance, so
+                // stop on any other result. Continuing could wrongly declare this instance absent,
+                // and Anneal would then create a duplicate.
                 reply => return reply.is_ok(),
             }
         }

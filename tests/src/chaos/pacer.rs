@@ -20,7 +20,8 @@ enum Stage {
 
 #[derive(Clone, Copy, Debug)]
 struct Grant {
-    /// Sequence number of this quota refill. Clients compare the number to detect a new refill.
+    /// Incremented each time the clients are granted more operations, so that they can detect a new
+    /// grant.
     serial: u64,
     operations: u32,
     stage: Stage,
@@ -85,8 +86,8 @@ impl Pacer {
 pub(super) struct Quota {
     grants: watch::Receiver<Grant>,
     is_bounded: bool,
-    /// Sequence number of the last refill of `remaining`. The pacer announces each refill as a
-    /// `Grant`, and this number prevents the same `Grant` from being applied twice.
+    /// Serial number of the last `Grant` applied to `remaining`. Prevents applying the same grant
+    /// twice.
     serial: u64,
     remaining: u32,
 }
@@ -118,7 +119,7 @@ impl Quota {
         }
     }
 
-    /// Runs `work`, or returns `None` as soon as the pacer is stopped or aborted.
+    /// Runs `work`, or returns `None` as soon as the `Pacer` stops or aborts this client.
     pub(super) fn unless_stopped<W: Future>(
         &self,
         work: W,
@@ -126,7 +127,7 @@ impl Quota {
         until(self.grants.clone(), Stage::Stopping, work)
     }
 
-    /// Runs `work`, or returns `None` as soon as the pacer is aborted.
+    /// Runs `work`, or returns `None` as soon as the `Pacer` aborts this client.
     pub(super) fn unless_aborted<W: Future>(
         &self,
         work: W,

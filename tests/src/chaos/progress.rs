@@ -13,8 +13,8 @@ use super::{
 };
 use crate::cloud::{Fault, JournalEvent};
 
-/// Number of operations that a reading client is allowed for each operation of a writing client.
-/// Readers send requests about five times as often.
+/// Ratio of a reader's operation quota to a writer's. Readers send requests about five times as
+/// often as writers.
 const READS_PER_WRITE: u32 = 5;
 
 /// Interval for polls that are expensive for the harness or the cluster.

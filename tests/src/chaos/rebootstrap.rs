@@ -67,14 +67,14 @@ impl Run {
         let occupied = self.occupied_resources().await?;
         let desired = self.desired_stacks(&before);
         self.resubmit_and_adopt(&desired).await?;
-        // Turn off cloud faults, so that the preview below can read every object. After a failed
-        // read, the cluster might not notice that an object is gone. Once resumed, the cluster
-        // would then pass that object's stale id to dependents.
+        // The recovered cluster is still paused. Turn off cloud faults, so that the preview below
+        // can read every object. A failed read could hide that an object is gone, and the cluster
+        // would pass the stale id to dependents after resuming.
         self.cloud.set_behaviour(&Behaviour::reliable()).await?;
         self.command(&["cluster", "resume", "--preview"]).await?;
-        // Approve pending actions before resuming the cluster. If many objects have vanished,
-        // recreating them needs approval, and the cluster keeps their old ids until then. A resumed
-        // cluster would create dependents that reference those missing objects.
+        // Approve pending actions before resuming the cluster. If many objects have vanished, the
+        // cluster keeps their stale ids until their recreation is approved. Resuming first would
+        // create dependents with those stale ids.
         self.approve_all().await.map_err(Failure::Product)?;
         let journal = self.cloud.journal()?;
         let premature = effects_while_paused(&journal, rebootstrap.at_us, now_us());
@@ -164,13 +164,12 @@ impl Run {
         Ok(found)
     }
 
-    /// Returns the resources that already have an object, or may have one, according to the
-    /// recovered cluster. The cluster does not try to adopt another object for these resources.
+    /// Returns the resources that may already have an object, according to the recovered cluster.
+    /// The cluster does not try to adopt another object for these resources.
     ///
-    /// The list comes from the cluster because it cannot be derived from the cloud's journal. The
-    /// journal lacks interrupted creates that never reached the cloud. Also, calls from Terraform
-    /// providers carry no log index (fencing token), so the journal does not show whether their log
-    /// entries were recovered.
+    /// The cloud's journal of calls cannot provide this list. The journal lacks creates that were
+    /// interrupted before reaching the cloud. Also, Terraform provider calls carry no log index
+    /// (fencing token), so they cannot be matched against the recovered log.
     async fn occupied_resources(&self) -> Result<ResourceNames, Failure> {
         let mut occupied = ResourceNames::new();
         for stack in self.all_stacks() {
@@ -256,8 +255,8 @@ impl Run {
     /// Checks that each desired object exists exactly once after disaster recovery.
     ///
     /// The cloud may also contain objects that no stack tracks. Such an object is a violation only
-    /// if the new cluster could have known about it. All untracked objects are then deleted
-    /// directly from the cloud.
+    /// if the recovered cluster had enough information to find it. All untracked objects are then
+    /// deleted directly from the cloud.
     async fn check_recovery(
         &mut self,
         desired: &DesiredStacks,
@@ -310,7 +309,8 @@ impl Run {
         Ok(())
     }
 
-    /// Deletes all stacks, so that the load on the new cluster starts with an empty cloud.
+    /// Deletes all stacks, so that the cloud is empty when the workload restarts on the new
+    /// cluster.
     async fn delete_all(&mut self) -> Result<(), Failure> {
         for stack in self.all_stacks() {
             let deleted = self.delete_stack(&StackName::new(&stack)).await;

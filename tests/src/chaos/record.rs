@@ -56,8 +56,8 @@ pub struct ClientOperation {
 }
 
 impl ClientOperation {
-    /// Returns which objects this operation allows Anneal to delete, if any. `at_us` is the
-    /// wall-clock time at which the request was sent.
+    /// Returns the permission to delete objects that this operation grants, if any. The permission
+    /// is timestamped with `at_us`, the wall-clock time at which the request was sent.
     pub(super) fn consent(&self, at_us: u64) -> Option<Consent> {
         let ClientAction::Changed { asked, outcome, .. } = &self.did else {
             return None;

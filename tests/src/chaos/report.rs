@@ -85,7 +85,7 @@ pub struct Report {
     pub resubmitted: u64,
     /// The results of checking the recorded history.
     pub ruling: CheckResults,
-    /// All violations, including the findings in `ruling`.
+    /// All violations, including those that the `ruling` field also lists.
     pub guilty: Vec<String>,
     /// Command lines of processes that outlived the run.
     #[serde(default)]
@@ -232,8 +232,7 @@ impl Run {
             let left = planned.iter().skip(attempted);
             missing.extend(left.map(|item| format!("{} was not reached", item.kind.name())));
         }
-        // Also list the kinds of cloud call fault that were never injected, since they went
-        // untested.
+        // Also list each cloud API fault that was never injected, and so went untested.
         let absent = Fault::ALL.iter().map(serialized_name);
         let absent = absent.filter(|word| !call_faults.contains_key(word));
         missing.extend(absent.map(|word| format!("call fault {word} was never injected")));

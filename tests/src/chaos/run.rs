@@ -89,19 +89,19 @@ pub(super) struct Run {
     /// The clients' write histories from earlier clusters, which this run destroyed to test
     /// disaster recovery.
     pub(super) past_histories: StackHistories,
-    /// The writers' tasks, and the pacer that stops them.
+    /// The tasks of the writing clients, and the `Pacer` used to throttle and stop them.
     pub(super) load: Option<(Pacer, Vec<JoinHandle<()>>)>,
     pub(super) injected: Vec<InjectedFault>,
     /// The test stacks for which a provider is currently reporting false state, such as a missing
     /// object. See `faults/lies.rs`.
     pub(super) witnesses: Vec<Witness>,
-    /// Number of actions that correctly waited for approval after a false provider report, by kind
-    /// of action. Counted when the stacks in `witnesses` are cleaned up.
+    /// Number of actions in the `witnesses` stacks that correctly waited for approval, by kind of
+    /// action. Counted when those stacks are cleaned up.
     pub(super) witness_holds: BTreeMap<String, u64>,
     /// Tasks that track the interrupted actions of lost members.
     watches: Vec<JoinHandle<Loss>>,
-    /// A record of each member failure, including how its interrupted actions recovered. Filled in
-    /// when the tasks in `watches` finish.
+    /// A record of each member failure and of the recovery of the actions that it interrupted.
+    /// Filled in when the tasks in `watches` finish.
     pub(super) losses: Vec<Loss>,
     /// The clients other than the main writers: readers, event watchers and writers of shared
     /// stacks. They run until the cluster has converged.
@@ -261,7 +261,8 @@ impl Run {
                 .histories
                 .push(Arc::new(Mutex::new(StackHistory::new(LARGE)))),
             // Start the OpenStack and Terraform clients only if no member runs the previous
-            // release. That release lacks Terraform configurations and some OpenStack types.
+            // release. That release does not support Terraform configurations or some of the
+            // OpenStack types.
             None => {
                 tasks.extend(self.load_openstack(pacer)?);
                 tasks.extend(self.load_configurations(pacer)?);

@@ -66,7 +66,8 @@ struct OpenStackReport {
     /// Timings of the baseline runs, which call the OpenStack API directly instead of through
     /// Anneal. Has one entry per concurrency level, in order.
     floor: Vec<RunTimings>,
-    /// Timings of the Anneal runs. One Anneal run follows each entry in `floor`.
+    /// Timings of the Anneal runs. The two kinds of run alternate: `anneal[i]` was measured right
+    /// after `floor[i]`.
     anneal: Vec<RunTimings>,
 }
 

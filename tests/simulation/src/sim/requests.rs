@@ -26,9 +26,9 @@ impl ResourceLimitCheck {
     fn check(&self, sent: &SentRequest) -> Result<(), Violation> {
         let outcome = &sent.outcome;
         let exceeds_limit = self.after > self.before && self.after > self.limit;
-        // Determine which resource count a `TooManyResources` error should report. A large change
-        // is sent in parts, followed by a commit. A rejected part reports only the resources
-        // received so far. A rejected commit reports the final count.
+        // Validates the count in a `TooManyResources` error. A large change is sent in parts,
+        // followed by a commit. A rejected part counts only the resources received so far, whereas
+        // a rejected commit must report the final count.
         let is_part = matches!(sent.kind, CommandKind::StagePart(_));
         let counted = |count| match is_part {
             true => count > self.limit && count <= self.after,

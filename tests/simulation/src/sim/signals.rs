@@ -90,8 +90,8 @@ impl Sim {
         }
     }
 
-    /// Clears all hooks and signals all waiting instances. Returns whether any resource was
-    /// waiting.
+    /// Clears every hook, and sends a signal to every waiting instance. Returns whether any
+    /// resource was waiting.
     pub fn release_all_waiters(&mut self) -> Result<bool, Violation> {
         let model = self.reference();
         let held = paused_at_hooks(&model);

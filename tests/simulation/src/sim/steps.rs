@@ -52,7 +52,7 @@ pub enum StepKind {
     /// A maintenance step: expires old requests or revisions, allocates a member id, or changes the
     /// access control settings.
     Housekeeping,
-    /// The cluster works for several rounds without other events, so that stacks converge.
+    /// Runs the cluster undisturbed for several rounds, so that stacks converge.
     Converge,
     /// A drift check reports drift that does not exist.
     FalseDrift,
@@ -283,8 +283,8 @@ impl Sim {
         Ok(fired)
     }
 
-    /// Checks that the state machine rejects an automatic rollback that is not due. Picks a random
-    /// stack, and proposes the rollback unless that stack needs one.
+    /// Proposes an unnecessary automatic rollback for a random stack, and checks that the state
+    /// machine rejects it. Does nothing if the chosen stack is actually due for a rollback.
     pub fn propose_undue_rollback(&mut self, rng: &mut SimRng) -> Result<(), Violation> {
         let Some(stack) = self.random_stack(rng) else {
             return Ok(());

@@ -67,8 +67,8 @@ fn revised(index: u64, revision: u64) -> WatchMessage {
     })
 }
 
-/// Returns valid evidence in which a stack is created and updated, and all clients observe both
-/// revisions.
+/// Returns the recording of a run without violations. A stack is created and updated, and all
+/// clients observe both revisions.
 fn valid_evidence() -> Evidence {
     Evidence {
         operations: vec![

@@ -53,9 +53,9 @@ pub(super) fn kinds() -> Vec<FaultKind> {
 }
 
 impl Run {
-    /// Restarts a random member that runs build `from` on build `to`, keeping its data directory. A
-    /// large change is submitted first, so that the member is stopped or killed while that change
-    /// is in progress.
+    /// Switches a random member from build `from` to build `to` by restarting it with the same data
+    /// directory. A large change is submitted first, so that the restart interrupts work in
+    /// progress.
     async fn replace_build(
         &mut self,
         from: &Build,

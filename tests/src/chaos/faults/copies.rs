@@ -15,8 +15,8 @@ use super::{
 };
 use crate::small_disk::copy_all;
 
-/// Number of log entries that the member must acknowledge after its data directory is copied.
-/// Restoring the copy then loses these entries.
+/// Number of log entries to wait for after copying a member's data directory. Restoring the copy
+/// then loses these acknowledged entries.
 const ENTRIES: u64 = 20;
 
 /// Time limit for writing [`ENTRIES`] entries under continuous load.

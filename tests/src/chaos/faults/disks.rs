@@ -20,9 +20,10 @@ const SLOW_MS: (u64, u64) = (50, 501);
 /// Total time for which the disk is slow, in milliseconds.
 const SLOW_FOR_MS: u64 = 10_000;
 
-/// Minimum and maximum number of disk flushes to let through before the fault starts. The member
-/// restarts to enable the fault. If the fault targets the leader, the member needs this delay to
-/// get elected.
+/// Minimum and maximum number of disk flushes to let through before the fault starts.
+///
+/// Enabling the fault requires restarting the member. For faults that target the leader, these
+/// flushes give the restarted member time to get elected.
 const FLUSHES_BEFORE: (u64, u64) = (120, 200);
 
 /// Maximum number of attempts to trigger the fault while the member has the required role (leader
@@ -66,7 +67,8 @@ pub(super) fn kinds() -> Vec<FaultKind> {
         FaultKind::new("slow_disk_follower", POINTS, |run, _| {
             Box::pin(run.slow_disk(false))
         }),
-        // Block one flush for longer than both the engine lease and a leader election.
+        // Block one flush long enough for the engine's lease to expire and for a new leader to be
+        // elected.
         FaultKind::new("hanging_disk_leader", POINTS, |run, hold| {
             Box::pin(run.hanging_disk(true, hold))
         }),
@@ -112,8 +114,8 @@ impl Run {
         self.cluster.members[chosen].log().matches(&pattern).count()
     }
 
-    /// Makes a member's disk slow, and returns the member's index once the first flush is delayed.
-    /// At that moment, the member is the leader if `leads` is set, and a follower otherwise.
+    /// Slows down the disk of the leader if `leads` is set, or of a follower otherwise. Returns the
+    /// member's index once the first flush is delayed.
     ///
     /// The member is restarted with a failpoint. The failpoint lets some flushes through, then
     /// delays the next `times` flushes by `ms` milliseconds each.
@@ -149,7 +151,7 @@ impl Run {
         Err(format!("the disk fault never triggered in the required role (leader: {leads})").into())
     }
 
-    /// Hangs one flush of a member, and checks that the cluster still commits changes.
+    /// Blocks a single disk flush on one member, and checks that the cluster still commits changes.
     async fn hanging_disk(
         &mut self,
         leads: bool,

@@ -38,9 +38,9 @@ impl Run {
     /// Removes or changes random objects, and returns how many.
     async fn tamper(&mut self) -> Result<u32, Failure> {
         let mut inventory = self.cloud.inventory().await?;
-        // Do not touch the stacks that `lies.rs` creates to test false provider reports. Each of
-        // those stacks must keep waiting for an approval, and deleting an object could end that
-        // wait.
+        // Skip the stacks that `lies.rs` creates to test false provider reports. Those tests expect
+        // an action to keep waiting for approval, and deleting an object could make the approval
+        // unnecessary.
         inventory.retain(|object| !object.body.stack.starts_with(WITNESS_PREFIX));
         let mut done = 0;
         for _ in 0..MAX_OBJECTS {

@@ -28,14 +28,13 @@ pub enum Requirement {
     Network,
     /// At least this many voters.
     Voters(usize),
-    /// At least one learner.
+    /// A cluster with at least one Raft learner (non-voting member).
     Learner,
     /// A member binary built with failpoints.
     Failpoints,
     /// Disks that can be corrupted and filled, which requires root.
     Disks,
-    /// The binary of the previous release, so that members can switch between that release and the
-    /// current build.
+    /// The previous release's binary, for faults that upgrade or downgrade members.
     Released,
     /// A cluster that starts at the current feature level.
     CurrentLevel,

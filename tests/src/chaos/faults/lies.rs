@@ -27,9 +27,8 @@ use crate::cloud::{CallEffect, JournalEvent};
 /// Name prefix of the stacks that this module's faults create. See `Witness`.
 pub(super) const WITNESS_PREFIX: &str = "witness-";
 
-/// The resources of the stack in which every object is falsely reported as missing. If enough
-/// objects vanish at once, Anneal asks for approval before recreating them. This list is long
-/// enough to exceed that threshold.
+/// Resource names for the `Lie::MassNotFound` stack. If enough objects vanish at once, Anneal asks
+/// for approval before recreating them. This list is long enough to exceed that threshold.
 const VANISHING: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -39,8 +38,8 @@ enum Lie {
     NotFound,
     /// The cloud reports every object of the stack as missing.
     MassNotFound,
-    /// The Terraform provider omits an immutable attribute from the object's state. The attribute
-    /// then always appears changed, so every plan replaces the object.
+    /// The Terraform provider is made to omit an immutable attribute from the object's state. The
+    /// attribute then always appears changed, so every plan replaces the object.
     AlwaysReplace,
 }
 
@@ -92,8 +91,8 @@ impl Lie {
         }
     }
 
-    /// Returns the action for which Anneal must request approval after this false report. The name
-    /// is the same as in the response of the `ListHeld` RPC.
+    /// Returns the action that should be waiting for approval once this fault is injected, as
+    /// spelled in `ListHeld` responses.
     fn held_action(self) -> &'static str {
         match self {
             Self::NotFound | Self::AlwaysReplace => "replace",
@@ -163,22 +162,23 @@ impl Run {
                 count => return Ok(count as u64),
             }
             self.hide_objects(witness).await?;
-            // Trigger a drift check, so that Anneal sees the false state. Injected cloud errors can
-            // make the check fail, in which case the next iteration repeats it.
+            // Trigger a drift check, so that Anneal receives the provider's false report. Injected
+            // cloud errors can make the check fail, in which case the next iteration repeats it.
             let _ = self.client.check(&RequestId::fresh(), &witness.name).await;
             sleep(SLOW_POLL_INTERVAL).await;
         }
     }
 
-    /// Makes the cloud falsely report objects of the `witness` stack as missing. Depending on
-    /// `witness.lie`, hides only `base`, every object, or no object.
+    /// Makes the cloud falsely report objects of the `witness` stack as missing: `base` for
+    /// `Lie::NotFound`, or all objects for `Lie::MassNotFound`. Does nothing for
+    /// `Lie::AlwaysReplace`.
     async fn hide_objects(&self, witness: &mut Witness) -> Result<(), String> {
         for object in self.cloud.inventory().await? {
             let is_denied = match witness.lie {
                 Lie::NotFound => object.body.name == "base" && witness.hidden.is_empty(),
-                // Hide every object, including recreated objects. Anneal asks for approval only
-                // when enough objects are missing. If drift checks are slow, Anneal may recreate
-                // the first few before it notices the rest.
+                // Hide recreated objects too. If drift checks are slow, Anneal may recreate the
+                // first few objects before noticing the rest. Too few would then be missing to
+                // require approval.
                 Lie::MassNotFound => true,
                 Lie::AlwaysReplace => false,
             };
@@ -190,9 +190,9 @@ impl Run {
         Ok(())
     }
 
-    /// Returns an error if the cloud's journal shows that an object of `witness` was deleted. The
-    /// caller expects that deletion to wait for approval, and can use this check to fail early
-    /// instead of timing out.
+    /// Returns an error if the cloud's journal shows that an object of `witness` was deleted. This
+    /// lets the caller fail early, instead of timing out while waiting for Anneal to request
+    /// approval.
     fn ensure_no_deletion(&self, witness: &Witness) -> Result<(), Failure> {
         let mut own = BTreeSet::new();
         for record in self.cloud.journal()? {

@@ -183,8 +183,8 @@ impl Run {
             return Err(format!("member {id} still responds to clients").into());
         }
         self.hold(self.settings.lease_expiry_wait() + hold).await;
-        // Look up the leader before restoring the link. The lookup works even though the client
-        // cannot reach `chosen`, because the other members still can.
+        // Look up the leader before restoring the link. This works because `chosen` is cut off only
+        // from clients, not from the other members.
         let led_by = self.leader().await;
         self.network()?.heal_to_clients(chosen)?;
         let led_by = self.member_info(led_by?).await?.id;

@@ -11,7 +11,7 @@ use super::{
     Failure, FaultEvidence, FaultKind, Requirement,
 };
 
-/// Time limit for some stack to send a mutating request to OpenStack.
+/// How long to wait for OpenStack to receive a mutating request from any stack.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(30);
 
 /// Requires the fake OpenStack, because faults are never injected into a real cloud.

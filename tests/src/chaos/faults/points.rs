@@ -22,7 +22,7 @@ enum Trigger {
     Load,
     /// The member handles client requests as the leader.
     Lead,
-    /// The member's election as leader.
+    /// The member is elected leader.
     Elect,
     /// The member is the leader while another member starts up and registers its engine.
     Register,
@@ -31,9 +31,10 @@ enum Trigger {
     Receive,
 }
 
-/// A point in the member's code at which to crash, and the activity that makes the member reach
-/// that point. `passes` gives the minimum and maximum number of hits that the member survives
-/// before the crash.
+/// A place in the member's code at which to inject a crash.
+///
+/// `trigger` is the activity that makes the member reach this code. `passes` is the range for how
+/// many times the code runs normally before the crash.
 #[derive(Clone, Copy, Debug)]
 struct Failpoint {
     name: &'static str,
@@ -89,7 +90,8 @@ const TRANSFER_TIMEOUT: Duration = Duration::from_secs(30);
 /// in progress.
 const TRANSFER_INTERVAL: Duration = Duration::from_secs(2);
 
-/// Time limit for a stopped member to fall so far behind that it needs a checkpoint.
+/// How long to wait for the cluster's log to advance so far that a stopped member needs a
+/// checkpoint to catch up.
 const LAG_TIMEOUT: Duration = Duration::from_secs(90);
 
 /// Time to wait for a log purge. The leader checks for purgeable entries once per second.

@@ -1,9 +1,9 @@
 //! Measures recovery times after a member is lost: killed, frozen or partitioned.
 //!
-//! The first measurement is how soon the cluster commits again. Each provider call carries the log
-//! index of its assignment as a fencing token. A token beyond the end of the survivors' logs at the
-//! time of the loss proves a new commit. That call's arrival time is an upper bound for the
-//! recovery.
+//! The first measurement is how soon the cluster commits again. When the member is lost, the
+//! harness notes the highest log index on the surviving members. Each provider call carries the log
+//! index of its assignment as a fencing token. The first call with a higher index proves a new
+//! commit, so its arrival time is an upper bound for the recovery.
 //!
 //! The second measurement is how soon the lost member's running actions are reassigned. The harness
 //! polls a surviving member, which also shows whether an action has a valid reason to wait.
@@ -63,15 +63,15 @@ pub(crate) struct InterruptedAction {
     pub(crate) stack: String,
     pub(crate) resource: String,
     pub(crate) instance: u64,
-    /// Each change in the action's recovery state since its member was lost, with the time at which
-    /// the change was observed.
+    /// The states that the action went through after the member running it failed, each with the
+    /// time at which it was observed.
     pub(crate) sights: Vec<Observation>,
     /// Whether tracking finished: the action was reassigned, no longer needed recovery, or reached
     /// the tracking time limit.
     pub(crate) to_the_end: bool,
 }
 
-/// The state of an interrupted action, `after_ms` milliseconds after the loss.
+/// The state of an interrupted action, `after_ms` milliseconds after the member running it failed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Observation {
     pub(crate) after_ms: u64,
@@ -109,8 +109,8 @@ pub(crate) enum WaitReason {
     BackingOff,
     /// A dependency's state is also unknown and must be probed first.
     LookOrder,
-    /// An interrupted create must wait until the resource's dependencies have reached their desired
-    /// state. Anneal then resends the create with the same idempotency key.
+    /// The resource's dependencies are not up to date yet. Once they are, Anneal resends the
+    /// interrupted create with the same idempotency key.
     Requires,
     /// Anneal has read the object's state, but cannot rely on the result yet. The provider call
     /// that the failed member started could still take effect.
@@ -139,13 +139,13 @@ pub(crate) enum RecoveryOutcome {
     /// The action was reassigned this many milliseconds after the member was lost. No `WaitReason`
     /// delayed the reassignment.
     Recovered(u64),
-    /// The action had to wait for the given reason, and was reassigned this many milliseconds after
-    /// the member was lost.
+    /// The action was reassigned after a legitimate wait. Holds the reason for the wait, and the
+    /// milliseconds from the member's failure to the reassignment.
     Delayed(WaitReason, u64),
     /// The action needed no recovery, because the failed member's result reached the cluster before
     /// that member's lease expired.
     Reported,
-    /// The action had no reason to wait, but was still not reassigned when tracking timed out.
+    /// The action was not reassigned within the harness's time limit, although nothing blocked it.
     Never,
     /// The harness stopped tracking the action before its outcome was known.
     Unwatched,
@@ -181,7 +181,8 @@ pub(crate) fn wait_label(reason: WaitReason) -> String {
     reason.as_str().to_owned()
 }
 
-/// Computes recovery times from the cloud's calls and the interrupted actions of each lost member.
+/// Computes the recovery times for each member failure in `losses`. `calls` are the calls that the
+/// cloud received.
 pub(crate) fn recoveries<'a>(
     losses: &[Loss],
     calls: impl Iterator<Item = &'a Call> + Clone,

@@ -13,8 +13,8 @@ use super::{InterruptedAction, Loss, Observation, RecoveryState, WaitReason};
 /// Shortest interval between two polls.
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(50);
 
-/// The poll interval is the time since the loss divided by this value. This bounds the relative
-/// measurement error while using little CPU during slow recoveries.
+/// The poll interval is the time since the member failed, divided by this value. This bounds the
+/// relative measurement error while using little CPU during slow recoveries.
 const POLL_BACKOFF_DIVISOR: u32 = 10;
 
 /// Maximum tracking time. An action that is not reassigned by then counts as never recovered.
@@ -102,7 +102,8 @@ pub(crate) async fn watch(survivor: Survivor, mut loss: Loss, since: Instant) ->
 
 type Rows = BTreeMap<(String, String), v1::Resource>;
 
-/// Reads the resources of every stack that still has a tracked action.
+/// Reads the resources of every stack in which the harness is still monitoring an interrupted
+/// action.
 async fn rows(client: &Client, held: &[InterruptedAction]) -> Result<Rows, anneal_client::Error> {
     let mut rows = Rows::new();
     for stack in client.list_stacks(None, true).all().await? {
@@ -136,11 +137,11 @@ impl InterruptedAction {
     }
 }
 
-/// Determines how far an interrupted action has recovered, from its resource's status `row`.
+/// Derives the `RecoveryState` of an interrupted action from `row`, the status of its resource.
 ///
-/// `lost` is the id of the failed member that was running the action. `left` is true once that
-/// original assignment has ended. From then on, even an assignment to `lost` counts as a
-/// reassignment.
+/// `lost` is the id of the member that failed while running the action. That member may come back
+/// and be assigned the action again. To distinguish the two assignments, the caller sets `left`
+/// once the original assignment has ended.
 fn recovery_state(
     instance: u64,
     row: Option<&v1::Resource>,
