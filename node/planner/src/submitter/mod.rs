@@ -246,7 +246,7 @@ impl Submitter {
                 let to = rollback_target(&self.replica, current, header.to_revision.map(Revision))?;
                 let (base, failed) = (current.revision, None);
                 match to == base && effects.is_some() && !current.deleting {
-                    // Use an update: a no-op rollback would drop the plan's approvals.
+                    // A rollback to the current revision is a no-op, and would drop the approvals.
                     true => ChangeKind::Update(base),
                     false => ChangeKind::Rollback { base, to, failed },
                 }

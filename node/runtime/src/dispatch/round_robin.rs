@@ -64,7 +64,7 @@ impl<K: Ord + Copy> RoundRobin<K> {
         (QUANTUM_ITEMS - deficit).max(1)
     }
 
-    /// Records that a stack was assigned `items` work items in a turn that allowed `credit`. Any
+    /// Records that a stack was assigned `items` work items, against an allowance of `credit`. Any
     /// excess is deducted from the stack's later turns.
     pub fn charge(&mut self, key: K, credit: i64, items: i64) {
         if items > credit {

@@ -131,9 +131,9 @@ impl Scheduler {
     fn track(&mut self, instance: InstanceId, mut tracked: TrackedAssignment) {
         if let Some(key) = tracked.chunk_key() {
             let remaining = self.chunk_calls.entry(key).or_default();
-            // A chunk's calls run one at a time, so exactly one of them must count as engine load.
-            // Normally that is the first call. If the state machine rejected the first call, count
-            // this call instead.
+            // The calls in a chunk run one after another, so the whole chunk uses one slot of the
+            // engine's capacity. The first call normally holds that slot. If the state machine
+            // rejected the first call's assignment, take the slot for this call.
             if remaining.is_empty() && !tracked.counts_as_load {
                 self.selector.add_load(tracked.engine, tracked.load_kind);
                 tracked.counts_as_load = true;
@@ -143,8 +143,8 @@ impl Scheduler {
         self.tracked.insert(instance, tracked);
     }
 
-    /// Stops tracking a finished assignment. If the assignment is part of a chunk with more calls
-    /// to run, the next call inherits its slot on the engine.
+    /// Stops tracking a finished assignment. If the assignment belongs to a chunk (a sequence of
+    /// calls on one engine), the engine's capacity stays reserved for the next call.
     fn untrack(&mut self, instance: InstanceId) {
         let Some(ended) = self.tracked.remove(&instance) else {
             return;
@@ -168,8 +168,8 @@ impl Scheduler {
         }
     }
 
-    /// Updates the tracked assignments after entries are applied, using their changed instances and
-    /// events.
+    /// Updates the tracked assignments after log entries are applied. `instances` lists the
+    /// instances that the entries changed, and `events` the events that the entries produced.
     pub fn on_applied(
         &mut self,
         machine: &StateMachine,
@@ -201,8 +201,8 @@ impl Scheduler {
         }
     }
 
-    /// Records how many of the engine's provider calls are idle. Idle calls do not count against
-    /// the engine's capacity.
+    /// Records how many of the engine's provider calls are only waiting for an external event. Such
+    /// calls do not count against the engine's capacity.
     pub fn set_waiting_calls(&mut self, engine: EngineRef, waiting: u32) {
         self.selector.set_waiting_calls(engine, waiting);
     }
@@ -259,7 +259,7 @@ impl Scheduler {
         self.selector.rate_wait_ms().map(Duration::from_millis)
     }
 
-    /// Returns whether the last selection stopped early, before it had examined all ready work.
+    /// Returns whether the last scheduling pass stopped before it had examined all ready work.
     pub fn was_truncated(&self) -> bool {
         self.selector.was_truncated()
     }

@@ -1,8 +1,8 @@
 //! Selects the next batch of work, and an engine for each item.
 //!
-//! Selection has no side effects outside the `Selector`. Its view may be stale, except for its own
-//! record of pending proposals, so the state machine validates every item. The cost of a selection
-//! is proportional to the work selected, not to the total amount of ready work.
+//! Selection has no side effects outside the `Selector`. The selector tracks its own pending
+//! proposals, but may otherwise read stale state, so the state machine validates every item. The
+//! cost of a selection is proportional to the work selected, not to the total amount of ready work.
 
 mod chain;
 mod followers;
@@ -42,14 +42,14 @@ pub const MAX_CHUNK_STEPS: usize = 64;
 /// The selector moves on to the next stack after skipping this many work items that no engine can
 /// take. The stack's next turn resumes after the skipped items.
 const MAX_SKIPPED_PER_TURN: usize = 256;
-/// Maximum number of items skipped across all stacks before a selection ends. This bounds how long
-/// the state lock is held. The next selection resumes with the next stack.
+/// Maximum number of unassignable work items that a scheduling pass may skip. This bounds how long
+/// the state lock is held. The next pass resumes with the next stack.
 const MAX_SKIPPED_PER_SELECTION: usize = 1_024;
-/// If a resource has more dependents than this, they are not added to its chunk. A chunk runs
-/// sequentially on one engine, so spreading that many dependents across engines is faster.
+/// Maximum number of dependents that may be assigned together with a resource. Such a chunk runs
+/// sequentially on one engine, so a larger set finishes sooner if spread across engines.
 const MAX_CHUNK_FAN_OUT: usize = MAX_CHUNK_STEPS;
-/// Keeps a small stack from waiting behind long queues. While such a stack is active, each other
-/// stack may use only `1 / CONTENDED_SHARE_DIVISOR` of the engines' capacity for inline actions.
+/// While a small stack is active, each other stack may use only `1 / CONTENDED_SHARE_DIVISOR` of
+/// the engines' `LoadKind::Inline` capacity. This keeps the small stack out of long queues.
 const CONTENDED_SHARE_DIVISOR: u64 = 4;
 /// Timeout for calls when neither the resource nor its type specifies a timeout. Matches Heat's
 /// default stack timeout of an hour.
@@ -70,7 +70,7 @@ pub struct SelectedWork {
     pub selected_at: Instant,
 }
 
-/// State that is carried from one selection to the next.
+/// Selects work to assign to engines. Holds the state that persists between scheduling passes.
 pub struct Selector {
     turns: RoundRobin<StackId>,
     overdue: OverdueQueue<StackId>,
@@ -89,7 +89,7 @@ pub struct Selector {
     truncated: bool,
 }
 
-/// The inputs of one selection.
+/// The inputs of one scheduling pass.
 pub(super) struct SelectionContext<'a> {
     pub machine: &'a StateMachine,
     /// Current time on the state machine's clock, in milliseconds.
@@ -124,9 +124,9 @@ impl Selector {
     pub fn declare(&mut self, schema: &TypeSchema) {
         self.rates.declare(&schema.name, schema.limits);
         let (name, mut profile) = type_profile(schema);
-        // Never assign a worker type's updates as a chain. If an engine dies, all updates in its
-        // chain are probed, including those that never started. A worker's probe may wrongly report
-        // such an object as up to date, and the update would be lost.
+        // Assign this type's updates individually, never as a sequence. If an engine dies, every
+        // update in its sequence is probed, even if the update never started. The worker may then
+        // wrongly report the object as up to date, and the update would be lost.
         profile.forms_chains = false;
         self.profiles.insert(name, profile);
     }
@@ -151,7 +151,7 @@ impl Selector {
         self.rates.action_started(type_name);
     }
 
-    /// Releases a finished action from its type's concurrency limit.
+    /// Stops counting a finished action against its type's concurrency limit.
     pub fn action_ended(&mut self, type_name: &str) {
         self.rates.action_ended(type_name);
     }
@@ -172,7 +172,7 @@ impl Selector {
         self.loads.set_waiting_calls(engine, waiting);
     }
 
-    /// Records the completion of an inline action that was selected at `since`.
+    /// Records the latency of a completed inline action. `since` is when the action was scheduled.
     pub fn record_completion(&mut self, engine: EngineRef, since: Instant, now: Instant) {
         self.loads
             .record_round_trip(engine, now.saturating_duration_since(since), now);
@@ -249,9 +249,8 @@ impl Selector {
         }
     }
 
-    /// Returns the resource types that have pending work and can run on an engine with free
-    /// capacity. The selector visits only stacks with work of these types, so blocked stacks cost
-    /// nothing.
+    /// Returns the resource types for which work is waiting and an engine has free capacity. The
+    /// selector visits only stacks with work of these types, so blocked stacks cost nothing.
     fn assignable_types<'a>(&mut self, ctx: &SelectionContext<'a>) -> Vec<&'a Text> {
         let waiting = ctx.machine.waiting_types();
         waiting
@@ -270,9 +269,9 @@ impl Selector {
 
     /// Returns the next stack to serve, and how many work items it may be assigned.
     ///
-    /// If `overdue_first` is set, stacks that were skipped for lack of capacity go first. The
-    /// caller clears the flag after skipping half of `MAX_SKIPPED_PER_SELECTION` items, so that a
-    /// stack whose work never fits cannot starve the others.
+    /// If `overdue_first` is set, stacks that were skipped for lack of capacity go first. Their
+    /// work may never fit, so the caller clears the flag halfway to `MAX_SKIPPED_PER_SELECTION` to
+    /// keep the other stacks from starving.
     fn next_turn(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -296,8 +295,8 @@ impl Selector {
         })
     }
 
-    /// Records the outcome of a proposed item, so that the work can be proposed again if it is
-    /// still ready. Releases the item's load unless the item was accepted.
+    /// Records whether the state machine accepted a proposed assignment, and lets the work be
+    /// selected again. A rejection also frees the engine capacity reserved for the assignment.
     pub fn on_outcome(&mut self, picked: &SelectedWork, accepted: bool) {
         self.pending.remove(&picked.work);
         if let Some(count) = self.pending_per_stack.get_mut(&picked.stack) {
@@ -315,8 +314,8 @@ impl Selector {
         }
     }
 
-    /// Returns whether the last selection stopped early after skipping too much unassignable work.
-    /// If so, another selection should follow soon, even without a state change.
+    /// Returns whether the last scheduling pass stopped early after skipping too much unassignable
+    /// work. If so, another pass should follow soon, even without a state change.
     pub fn was_truncated(&self) -> bool {
         self.truncated
     }
@@ -388,8 +387,8 @@ impl Selector {
         !ended && last_taken.is_some()
     }
 
-    /// Returns whether any engine has capacity for any type that is ready in `stack`. If not, the
-    /// stack's work items need not be examined.
+    /// Returns whether an engine has capacity for any of the stack's ready work, judged by resource
+    /// type alone. If not, the individual work items need not be examined.
     fn has_capacity_for_stack(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -419,19 +418,18 @@ impl Selector {
         limit.saturating_sub(view.running + pending)
     }
 
-    /// Returns whether to throttle `stack` so that a small stack does not queue behind it.
+    /// Returns whether to throttle `stack` so that an active small stack does not queue behind it.
     ///
-    /// Applies only while another, small stack is active, and all of this stack's ready actions are
-    /// inline. Provider calls need no throttling, because they wait for an external system without
-    /// delaying other work.
+    /// A stack with provider calls ready is never throttled, because those calls wait for an
+    /// external system without delaying other work.
     fn is_share_limited(&self, ctx: &SelectionContext<'_>, stack: StackId) -> bool {
         let is_inline = |type_name: &Text| self.load_kind(type_name) == LoadKind::Inline;
         self.small_stacks.is_other_active(&stack, ctx.now)
             && ctx.machine.ready_types(stack).all(is_inline)
     }
 
-    /// Adds `work` to the batch, along with any dependent work that can run in the same chunk.
-    /// Returns the number of items added.
+    /// Adds `work` to the batch, along with any dependent work that the same engine can run
+    /// directly afterwards. Returns the number of items added.
     fn select_work(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -552,12 +550,10 @@ struct Batch {
     limit: usize,
     chunks: u32,
     skipped: usize,
-    /// Per-stack limit on in-flight inline actions (actions on types without an external object).
-    /// Applies to large stacks while a small stack is active, so that the small stack does not wait
-    /// behind long queues.
+    /// Maximum number of in-flight `LoadKind::Inline` actions for a throttled stack. Large stacks
+    /// are throttled while a small stack is active, to keep the queues short.
     share: u64,
-    /// The kinds of work (provider calls or inline actions) that the current stack could not be
-    /// assigned because all engines were full.
+    /// The kinds of engine capacity that ran out while serving the current stack.
     starved: BTreeSet<LoadKind>,
     /// The namespaces that have reached their limit on concurrent actions.
     full_namespaces: BTreeSet<Text>,

@@ -23,7 +23,7 @@ struct Fixture {
     selector: Selector,
     /// Policy for resources declared from now on.
     policy: Policy,
-    /// Type for the second half of the resources in stacks declared from now on.
+    /// If set, new stacks use this type for the second half of their resources.
     second_type: Option<&'static str>,
 }
 

@@ -2,7 +2,8 @@
 //! in their favour.
 //!
 //! A large stack competes with all other stacks for the Raft log, the state machine and the CPU.
-//! The resulting delay is only noticeable for small stacks. Time is passed in as an argument.
+//! The resulting delay matters only to small stacks, whose completion time depends on latency
+//! rather than throughput. Time is passed in as an argument.
 
 use std::time::{Duration, Instant};
 

@@ -1,7 +1,8 @@
-//! Skips time on a member that a test has started with `--test-clock FILE`.
+//! Lets a test fast-forward the clock of a member started with `--test-clock FILE`.
 //!
-//! The test creates the file with a number of milliseconds, and the member removes the file once
-//! that time has been skipped. The trigger is a local file so that no API client can move a clock.
+//! The test writes a number of milliseconds to the file. The member advances its clock by that
+//! amount and then removes the file. The trigger is a local file so that no API client can move a
+//! clock.
 
 use std::convert::Infallible;
 use std::path::Path;
@@ -14,10 +15,11 @@ use anneal_store::replica::{Leadership, ProposeError, Replica};
 /// Polling interval while waiting for a test to write the clock file, or for the member to become
 /// idle.
 const POLL_INTERVAL: Duration = Duration::from_millis(5);
-/// How long to wait for ready work to be assigned before advancing the test clock anyway. After
-/// this time, no worker is assumed to be available for that work.
+/// How long to wait for ready work to be assigned before advancing the test clock anyway. Work that
+/// is still unassigned by then presumably has no worker to run it.
 const UNASSIGNED_TIMEOUT: Duration = Duration::from_secs(2);
-/// Longest skip, in milliseconds: 100 years, which keeps the state time far from overflowing.
+/// Maximum amount by which a test may advance the clock at once, in milliseconds. The limit of 100
+/// years keeps the state machine's clock far from overflowing.
 const MAX_SKIP_MS: u64 = 100 * 365 * 24 * 3_600_000;
 
 /// Polls `file` forever, and advances the clock by the number of milliseconds that a test writes to
@@ -66,7 +68,8 @@ async fn skip(replica: &Replica, leadership: &Leadership, ms: u64) -> Result<(),
     Ok(())
 }
 
-/// Returns the earliest state time after `now_ms` at which scheduled work can start.
+/// Returns the earliest time after `now_ms` at which scheduled work can start, on the state
+/// machine's clock.
 fn next_timer_ms(machine: &StateMachine, now_ms: u64) -> Option<u64> {
     machine
         .ready_stacks(.., u64::MAX)

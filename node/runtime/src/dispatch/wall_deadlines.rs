@@ -17,11 +17,13 @@ use serde_json::json;
 /// Interval between checks for `Anneal::Wait` resources that have reached their wall-clock
 /// deadline. Most checks are cheap, because they only compare two clocks.
 const CHECK_INTERVAL: Duration = Duration::from_millis(250);
-/// How late an `Anneal::Wait` may end, in milliseconds, when the state machine's clock has fallen
-/// behind the wall clock. A wait that would end later is signalled at its wall-clock deadline.
+/// How late an `Anneal::Wait` may end, in milliseconds.
+///
+/// Waits are timed by the state machine's clock, which can fall behind the wall clock. If the lag
+/// exceeds this limit, a signal ends the wait at its wall-clock deadline.
 const TOLERATED_LAG_MS: u64 = 500;
-/// Maximum number of signals proposed at once to end overdue `Anneal::Wait` resources. Many can be
-/// overdue after a long outage.
+/// Maximum number of overdue `Anneal::Wait` resources to signal concurrently. Many can be overdue
+/// after a long outage.
 const MAX_CONCURRENT_SIGNALS: usize = 256;
 
 pub(super) async fn run(replica: Replica, leadership: Leadership) -> Result<(), ProposeError> {

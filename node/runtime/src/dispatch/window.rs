@@ -10,12 +10,12 @@
 use std::ops::RangeInclusive;
 use std::time::{Duration, Instant};
 
-/// Minimum number of inline actions allowed in flight on an engine. Large enough for the longest
-/// sequence of actions that is assigned as a unit. The window also drops to this size to measure
-/// the round-trip time without queueing.
+/// Minimum size of a `Window`, in actions. Large enough for the longest sequence of actions that is
+/// assigned as a unit. The window also shrinks to this size while measuring the round-trip time
+/// without queueing.
 const MIN_SIZE: u32 = 64;
-/// Maximum number of inline actions allowed in flight on an engine. Enough to keep the engine busy
-/// at the longest expected round-trip time, a few hundred milliseconds.
+/// Maximum size of a `Window`, in actions. Enough to keep the engine busy at the longest expected
+/// round-trip time, a few hundred milliseconds.
 const MAX_SIZE: u32 = 1_024;
 /// Target queueing delay. Long enough to keep the engine busy, but short because it also delays
 /// other stacks.
@@ -26,16 +26,14 @@ const INCREASE_STEP: u32 = 32;
 /// When the queueing delay is too high, the window shrinks by `size / DECREASE_DIVISOR` per round
 /// trip.
 const DECREASE_DIVISOR: u32 = 8;
-/// Interval between measurements of the base round-trip time: the latency of an inline action
-/// without queueing delay.
+/// How often to measure `BaseRtt`, the latency of an action when the engine's queue is empty.
 const MEASUREMENT_INTERVAL: Duration = Duration::from_secs(10);
-/// Number of round trips spent measuring the latency without queueing, with the window at its
-/// minimum size. The first round trips let the existing queue drain, and only the last is sure to
-/// be accurate.
+/// Number of round trips that a `BaseRtt` measurement lasts. The first round trips let the engine's
+/// queue drain, so only the last is sure to be free of queueing delay.
 const MEASURING_ROUNDS: u32 = 3;
 
 /// An adaptive limit on the number of inline actions in flight on one engine, similar to a TCP
-/// congestion window.
+/// congestion window. Inline actions are those on types without an external object.
 #[derive(Clone, Debug)]
 pub(super) struct Window {
     size: u32,
@@ -48,8 +46,7 @@ pub(super) struct Window {
 /// The round-trip time without queueing delay.
 #[derive(Clone, Copy, Debug)]
 enum BaseRtt {
-    /// The base round-trip time is being measured with a minimal window, for `rounds` more round
-    /// trips.
+    /// A measurement is in progress. The window stays at `MIN_SIZE` for `rounds` more round trips.
     Measuring {
         rounds: u32,
     },
@@ -148,7 +145,7 @@ fn adjusted(size: u32, base_rtt: Duration, rtt: Duration, full: bool) -> u32 {
 mod tests {
     use super::*;
 
-    /// A simulated engine whose window is always full.
+    /// A simulated engine that always has as many actions in flight as its `Window` allows.
     struct SimulatedEngine {
         window: Window,
         now: Instant,

@@ -31,7 +31,7 @@ pub struct Context {
     pub address: String,
     /// The member's data directory.
     pub data_dir: PathBuf,
-    /// The base URL to which resources send signals.
+    /// The base URL at which the cluster receives signals for resources.
     pub signal_url: Arc<str>,
     /// Maximum number of concurrent actions. If 0, the member runs no engine of its own.
     pub capacity: u32,

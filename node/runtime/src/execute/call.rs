@@ -31,8 +31,8 @@ pub(crate) enum ProviderOperation<'a> {
     ReadExternal(ReadRequest<'a>),
     /// Imports an existing object.
     Import(ImportRequest<'a>, &'a IgnoredPaths),
-    /// Adopts the object that a previous cluster created for the same resource before its state was
-    /// lost. Creates the object if none exists.
+    /// Adopts an object left over from a cluster that lost its state. If that cluster created no
+    /// object for this resource, creates a new object.
     Adopt(LookUpRequest<'a>, &'a IgnoredPaths),
 }
 
@@ -67,9 +67,9 @@ impl ProviderResponse {
     }
 }
 
-/// Calls the provider and waits until it responds, the deadline passes or the lease expires. In the
-/// last two cases the call is cancelled permanently, so that the provider's background work does
-/// not resume after a lease renewal.
+/// Calls the provider and waits until it responds, the deadline passes or the lease expires. The
+/// last two cases trigger `ctx.cancel`, so that the provider's background work stays stopped even
+/// if the lease is renewed.
 pub(crate) async fn call(
     provider: &dyn Provider,
     ctx: &CallContext,

@@ -49,8 +49,9 @@ fn remove_obsolete(hosts: &dyn Hosts, replica: &Replica, env: &ProviderEnv) -> s
 /// Returns whether the on-disk record of the call with this idempotency key must be kept, because a
 /// probe may still need the call's outcome.
 ///
-/// Records of other clusters are always kept. So are records from log entries that this replica has
-/// not applied yet, because another engine on the host may be further ahead.
+/// Records of other clusters are always kept. So are records of calls assigned after
+/// `applied_index`: another engine on the host may have started a call that this replica does not
+/// know of yet.
 fn is_needed(machine: &StateMachine, cluster_id: &str, applied_index: u64, key: &str) -> bool {
     let Some((instance, effect)) = parse_key(cluster_id, key) else {
         return true;

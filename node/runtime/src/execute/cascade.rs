@@ -66,14 +66,14 @@ pub(super) async fn add_dependents(
                  {dependent} exists. Use the same replacement_policy for both resources"
             ));
         }
-        // A dependent's replacement must be created before its old object is deleted. Clear
-        // `may_share_name`, so that this object is replaced in the same order. Terraform propagates
-        // `create_before_destroy` in the same way.
+        // A dependent uses `create_first`, so this object must be replaced in that order too. Clear
+        // `may_share_name`, which would cause the old object to be deleted first. Terraform
+        // propagates `create_before_destroy` in the same way.
         Some(_) => *may_share_name = false,
         None => {}
     }
-    // Always report the dependents that will be replaced, even if none must be deleted first. Some
-    // of them may be protected against replacement.
+    // Report the dependents that will be replaced regardless of the replacement order, because some
+    // may be protected against replacement.
     *along = found.instances;
     result
 }

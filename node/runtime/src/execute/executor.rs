@@ -1,8 +1,9 @@
-//! Executes assigned actions, either individually or as the sequential steps of a chunk.
+//! Executes assigned actions, either individually or as a chunk: a sequence of steps that are
+//! assigned together.
 //!
-//! The steps of a chunk do not wait for each other's results to be committed. Each step is checked
-//! against the replica just before its call. A step that cannot start is declined, as are the steps
-//! that depend on it.
+//! The steps of a chunk do not wait for each other's results to be committed. Just before each
+//! step, the executor checks in the replica that the step may still start. If not, the step is
+//! declined, as are the steps that depend on it.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Arc, Mutex};
@@ -91,7 +92,7 @@ impl Executor {
                 PreparedStep::Dropped => None,
                 PreparedStep::Finished(result) => Some(result),
                 // A delete that waits for signals from servers must check whether the servers still
-                // exist. That blocks, so it cannot run inline.
+                // exist. The check blocks, so the action cannot run on the current thread.
                 PreparedStep::Call(request) if request.snapshot.continues_delete() => break,
                 // Evaluating this provider's configuration may block on a data source, so the
                 // action cannot run on the current thread.
@@ -300,8 +301,8 @@ impl Executor {
         result
     }
 
-    /// Waits until the engine holds a lease. Returns `false` if the engine's registration has ended
-    /// since it received the assignment.
+    /// Waits until the engine holds a lease. Returns `false` if the engine is no longer registered
+    /// under the incarnation that `action` was assigned to.
     async fn wait_for_lease(&self, action: &AssignedAction) -> bool {
         let mut end = self.engine.lease_end();
         loop {
@@ -529,8 +530,8 @@ impl Drop for CallGuard<'_> {
     }
 }
 
-/// Maximum size of an encoded report. The report must fit into a log entry along with any smaller
-/// reports batched before it.
+/// Maximum size of an encoded report. Leaves room for other reports that are batched into the same
+/// log entry.
 const MAX_REPORT_BYTES: usize = COMMAND_BYTES - (4 << 20);
 
 /// Encodes a result and queues it for the leader.

@@ -6,7 +6,8 @@ use anneal_statemachine::command::{ActionResult, ErrorClass, Failure as Failed, 
 
 use super::outcome::{self, ActionInputs};
 
-/// Converts the response from reading the referenced object into the result of a create or update.
+/// Builds the action result for a resource with `external_id`. Creating or updating such a resource
+/// only reads the object, and `response` is the outcome of that read.
 pub(crate) fn result_from_read(
     schema: &TypeSchema,
     used: ActionInputs,
@@ -40,8 +41,8 @@ pub(crate) fn result_from_read(
         }),
     };
     match outcome::from_apply(schema, used, response) {
-        // Do not claim the physical id: it belongs to the object's owner, and other resources may
-        // also reference the object.
+        // Omit the physical id, because reporting the id would claim ownership of the object. The
+        // object is managed elsewhere, and other resources may also reference it.
         ActionResult::Done(done) => ActionResult::Done(ReportedObject {
             physical_id: None,
             ..done

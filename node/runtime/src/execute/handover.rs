@@ -22,7 +22,7 @@ use super::executor::Executor;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
-/// An older instance of the resource that is being replaced.
+/// An old instance that a newer instance of the same resource is replacing.
 struct Predecessor {
     id: InstanceId,
     origin: InstanceId,
@@ -64,8 +64,8 @@ pub(super) async fn call(
 }
 
 /// Returns whether `response` proves that the instance has no object, for example because its
-/// create had no effect. Such an instance cannot be holding ports or other attachments from the
-/// object that it was to replace.
+/// create had no effect. Such an instance cannot be holding its predecessor's ports or other
+/// attachments.
 fn leaves_no_object(operation: ProviderOperation<'_>, response: &ProviderResponse) -> bool {
     match (operation, response) {
         (
@@ -126,9 +126,9 @@ impl Handover<'_> {
         }
     }
 
-    /// Reattaches ports and other attachments to the old object, so that a rollback can return to
-    /// that object. A failure causes only a warning, because drift repair restores the attachments
-    /// later.
+    /// Gives ports and other attachments back to the object that was being replaced, so that a
+    /// rollback can reuse that object. A failure causes only a warning, because drift repair
+    /// restores the attachments later.
     async fn restore(&self) {
         let Some(predecessor) = self.predecessors().pop() else {
             return;
@@ -216,11 +216,10 @@ impl Handover<'_> {
     }
 }
 
-/// Returns the older instances that `instance` is replacing, or `None` if `instance` has itself
-/// been replaced.
+/// Returns the predecessors of `instance`: the older instances of the same resource and type that
+/// have an object and no running action. A rollback would restore the last entry.
 ///
-/// Includes only instances of the same resource and type that have an object and no running action.
-/// A rollback would restore the last instance in the list.
+/// Returns `None` if `instance` is itself obsolete.
 fn predecessors(
     state: &StateMachine,
     instance: InstanceId,

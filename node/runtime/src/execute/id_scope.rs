@@ -31,8 +31,8 @@ pub(super) struct Scopes {
     type_name: Text,
     instance: InstanceId,
     owner: ScopeOwner,
-    /// The scope in which this instance's physical id is unique. If the scope is unknown, holds the
-    /// default value, which leaves any stored scope unchanged when reported.
+    /// The scope in which this instance's physical id is unique, or the default value if unknown.
+    /// Reporting the default value does not overwrite a stored scope.
     own: ReportedScope,
 }
 
@@ -46,11 +46,11 @@ struct ScopeOwner {
 }
 
 impl Scopes {
-    /// Computes the scope in which the object's physical id will be unique, from the request's
-    /// properties.
+    /// Computes the id scope from the request's properties. Physical ids are unique only within a
+    /// scope, such as a stack.
     ///
-    /// The scope is known in advance only for a create or an import. An update may turn into a
-    /// replacement, so its properties may not describe the existing object.
+    /// The scope can be computed only for a create or an import. The properties of an update may
+    /// describe a future replacement instead of the existing object.
     pub(super) fn before_call(replica: &Replica, request: &ProviderRequest) -> Self {
         let assignment = &request.snapshot.assignment;
         let mut scopes = Self {
@@ -111,10 +111,12 @@ impl Scopes {
         self.own.scope.is_scoped() && !self.own.shared
     }
 
-    /// Returns the scope to report with `result`, within which its physical id is unique.
+    /// Returns the id scope to report with `result`. Equal physical ids in unrelated scopes name
+    /// different objects.
     ///
-    /// Another instance may have the same id but no recorded scope. Its scope is then computed and
-    /// reported too, so that the two can be compared.
+    /// If another instance has the same id but no recorded scope, the report includes that
+    /// instance's scope too. The state machine can then tell whether both instances have the same
+    /// object.
     pub(super) fn for_report(&self, result: &ActionResult) -> ReportedScope {
         let physical_id = match result {
             ActionResult::Conflict { physical_id, .. } => physical_id.as_ref(),
@@ -141,9 +143,9 @@ impl Scopes {
         })
     }
 
-    /// Finds another instance with the same `physical_id` whose scope was never recorded, and
-    /// computes that scope from its stored properties. The scope shows whether both ids name the
-    /// same object.
+    /// Finds another instance that has the same `physical_id` but no recorded `IdScope`, and
+    /// computes the scope from that instance's stored properties. Ids are unique only within a
+    /// scope, so the two instances may have different objects.
     ///
     /// Returns `None` if the scope cannot be computed. The other instance then conflicts with every
     /// instance that has this id.
@@ -202,8 +204,10 @@ impl Scopes {
     }
 }
 
-/// Skips a delete if another instance still refers to the same object, and returns the result to
-/// report instead. The object is deleted along with the last such instance.
+/// Skips a delete if another instance still refers to the same object. The object is deleted along
+/// with the last such instance.
+///
+/// Returns a success result for a skipped delete, or `None` if the action should run.
 pub(super) fn spare_shared_object(
     replica: &Replica,
     request: &ProviderRequest,
@@ -223,8 +227,8 @@ pub(super) fn spare_shared_object(
     }))
 }
 
-/// Returns the properties with which `operation` creates, imports or adopts an object. For a probe
-/// after an interrupted create, returns the properties of that create.
+/// Returns the initial properties of the object that `operation` creates, imports or adopts. For a
+/// probe after an interrupted create, returns the properties of that create.
 pub(super) fn created_with(operation: ProviderOperation<'_>) -> Option<&Values> {
     match operation {
         ProviderOperation::Apply(ApplyRequest::Create { properties, .. }) => Some(properties),

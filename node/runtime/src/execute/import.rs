@@ -19,8 +19,9 @@ pub(super) const NO_PROPERTIES: &[u8] = b"null";
 
 /// Builds the result of a successful import.
 ///
-/// Stores [`NO_PROPERTIES`] as the applied properties. This marks the object as newly imported,
-/// which keeps its first update from replacing it. Types without an external object are not marked.
+/// Stores [`NO_PROPERTIES`] as the applied properties, to mark the object as newly imported. The
+/// first update recognizes this marker and does not replace the object. Types without an external
+/// object are not marked.
 pub(super) fn result(
     schema: &TypeSchema,
     snapshot: &ActionSnapshot,
@@ -139,8 +140,8 @@ async fn checked_import(
         ..failure
     })?;
     match planned.action {
-        // Allow the import if only paths in `ignore_changes` would force a replacement. The update
-        // that follows the import leaves those values unchanged.
+        // Allow the import if `ignore_changes` covers every property that forces the replacement.
+        // The update that follows the import leaves those properties unchanged.
         PlannedAction::Replace { because }
             if !because.is_empty() && because.iter().all(|path| ignored.covers(path)) =>
         {

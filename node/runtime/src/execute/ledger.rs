@@ -1,6 +1,6 @@
 //! Compares the actions that this engine has started with its assignments in the replicated state.
 //!
-//! The ledger only returns which actions to start and stop. It does no I/O and knows nothing about
+//! This module only decides which actions to start and stop. It does no I/O and knows nothing about
 //! providers or leases.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -43,7 +43,8 @@ pub(crate) struct Ledger {
 }
 
 impl Ledger {
-    /// Updates the ledger for the given instances, and returns the actions to start and stop.
+    /// Records the current assignments of the instances in `now`, and returns the actions that
+    /// engine `me` must start and stop.
     pub(crate) fn compare(
         &mut self,
         me: EngineRef,

@@ -88,7 +88,7 @@ pub(crate) enum ProbeTarget {
     /// action took effect.
     LostAction(ActionInputs),
     /// No expected state is available, because the inputs of the interrupted action cannot be
-    /// reconstructed. An existing object is always reported as different.
+    /// reconstructed. If the object exists, the result is always `ProbeResult::Differs`.
     Unknown(Secrets),
 }
 
@@ -110,8 +110,8 @@ pub(crate) fn from_probe(
         Ok(Observed::Present(found)) if found.as_aimed && known => ActionResult::Probed(
             ProbeResult::MatchesTarget(reported_object(schema, found.made, used, &secrets)),
         ),
-        // The object exists, but cannot be shown to match the intended inputs. Pass `None` for the
-        // inputs, so that the instance is not recorded as matching any until its next update.
+        // The object exists, but may not match the intended inputs. Record no inputs (`None`), so
+        // that the instance counts as out of date until its next update.
         Ok(Observed::Present(found)) => ActionResult::Probed(ProbeResult::Differs(
             reported_object(schema, found.made, None, &secrets),
         )),
@@ -153,8 +153,8 @@ pub(crate) fn indeterminate(message: impl Into<String>, physical_id: Option<&str
     }
 }
 
-/// Replaces a result that is too large for the log with a permanent failure. The object exists, but
-/// cannot be used.
+/// Returns the permanent failure to report when `result` does not fit in a log entry. The object
+/// exists, but cannot be used.
 pub(crate) fn too_large(result: ActionResult, bytes: usize) -> ActionResult {
     let physical_id = match result {
         ActionResult::Done(done)
@@ -178,7 +178,7 @@ pub(crate) fn too_large(result: ActionResult, bytes: usize) -> ActionResult {
     })
 }
 
-/// Maximum length of the physical id that is retained from an oversized result.
+/// Maximum length of the physical id that `too_large` includes in its failure.
 const MAX_REPORTED_ID_BYTES: usize = 4_096;
 
 /// Returns the result for an action that was not started.
@@ -188,8 +188,8 @@ pub(crate) fn declined(reason: impl Into<String>) -> ActionResult {
     }
 }
 
-/// Returns a result that requests a replacement, for the reason `because`. The old and new objects
-/// can coexist, because their names will not conflict.
+/// Returns a result that requests a replacement, with `because` as the explanation. The result
+/// allows the new object to be created while the old object still exists.
 pub(super) fn needs_replacement(because: &str) -> ActionResult {
     ActionResult::NeedsReplace {
         reason: because.into(),
@@ -236,9 +236,9 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
         .map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
     let is_pending = failure.is_pending();
     let (before_effect, left) = match failure.verdict {
-        // The outcome is unknown, and the provider asked for a retry delay. The usual result,
-        // `Indeterminate`, has no field for that delay. Report `Failed` with `before_effect:
-        // false`, which also means that the object may have changed.
+        // An unknown outcome is normally reported as `Indeterminate`, but that variant cannot carry
+        // the provider's retry delay. Report `Failed` instead, and clear `before_effect` to
+        // indicate that the object may have changed.
         FailureEffect::Unknown if retry_after_ms.is_some() => (false, None),
         FailureEffect::Unknown | FailureEffect::CannotTell => {
             return indeterminate(failure.message, None);
@@ -413,8 +413,7 @@ mod tests {
             panic!("expected a present object that differs");
         };
         assert!(done.values.iter().any(|value| value.sensitive));
-        // If no action was interrupted, a probe compares the object with its last applied state,
-        // and can report a match.
+        // With a known target, here the last applied state, the same object counts as a match.
         let found = from_probe(&schema(), ProbeTarget::LastApplied(secrets()), present());
         let ActionResult::Probed(ProbeResult::MatchesTarget(done)) = found else {
             panic!("expected a matching object");

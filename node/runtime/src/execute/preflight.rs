@@ -18,19 +18,19 @@ use anneal_statemachine::view::{AssignmentView, Dependencies};
 
 use super::ledger::AssignedAction;
 
-/// Maximum time that an update may wait for the earlier updates that were assigned along with it.
-/// After this time, the update must be assigned again.
+/// Maximum time that an update may wait for its turn in a sequence of updates that were assigned
+/// together. After this time, the update must be assigned again.
 ///
-/// Waiting uses up the update's timeout. In addition, the earlier results may not have been checked
-/// against the stack's newest revision yet.
+/// The limit has two reasons. Waiting uses up the update's timeout. The update also builds on
+/// earlier results that may not have been checked against the stack's newest revision yet.
 const MAX_FOLLOWER_WAIT: Duration = Duration::from_secs(1);
-/// Limits how much of its timeout an update may spend waiting for the earlier updates that were
-/// assigned along with it. After `timeout / FOLLOWER_WAIT_DIVISOR`, the update must be assigned
-/// again.
+/// Lowers `MAX_FOLLOWER_WAIT` for updates with short timeouts: an update waits for at most `timeout
+/// / FOLLOWER_WAIT_DIVISOR`.
 const FOLLOWER_WAIT_DIVISOR: u32 = 50;
 
-/// Returns whether an update has waited too long for the earlier updates that were assigned along
-/// with it. The update's timeout started at assignment, so it must then be assigned again.
+/// Returns whether an update has waited too long for its turn in a sequence of updates. The timeout
+/// runs from the time of assignment, so such an update needs a new assignment to get its full
+/// timeout.
 pub(crate) fn has_waited_too_long(assignment: &AssignmentView, waited: Duration) -> bool {
     let timeout =
         Duration::from_millis(assignment.not_after_ms.saturating_sub(assignment.since_ms));
@@ -110,9 +110,9 @@ pub(crate) struct ActionSnapshot {
     /// Whether the instance's create failed or was interrupted, so that its object may be
     /// incomplete.
     pub(crate) tainted: bool,
-    /// For a probe after an interrupted create, indicates whether the create can have started. Set
-    /// only if the create was assigned together with its dependencies, and its inputs were not
-    /// recorded.
+    /// For a probe after an interrupted create, whether the engine may have reached that create.
+    /// Set only if the create was queued behind its dependencies in a chunk, and its inputs were
+    /// not recorded.
     pub(crate) lost_predecessors: Option<LostPredecessors>,
     /// The instance that provides each referenced value, or `None` if the referenced resource has
     /// no instance.
@@ -126,8 +126,9 @@ pub(crate) struct ActionSnapshot {
 impl ActionSnapshot {
     /// Returns whether the action should run, given the actual values of its references (`inputs`).
     ///
-    /// Always true, except for an update that was assigned before its dependencies finished. Such
-    /// an update is skipped if its inputs differ from those expected, or have not changed at all.
+    /// Always true, except for an update that was assigned before its dependencies finished. If
+    /// that assignment specifies the expected inputs, the update runs only if `inputs` matches.
+    /// Otherwise, the update runs only if the definition or inputs changed since the last apply.
     pub(crate) fn accepts_inputs(&self, references: &[Reference], inputs: &[Input]) -> bool {
         if !self.assignment.is_update_follower() {
             return true;
@@ -152,25 +153,25 @@ pub(crate) struct AwaitedSignals {
     /// The `Anneal::Wait` instances that compete for signals sent to the stack as a whole. Each
     /// such signal must reach only one instance.
     pub(crate) inbox_readers: Vec<InstanceId>,
-    /// The instances to which the awaited signals are sent. The signals that they have received are
-    /// passed to the provider.
+    /// The instances that collect the awaited signals. The collected signals are passed to the
+    /// provider.
     pub(crate) sources: Box<[InstanceId]>,
     pub(crate) timed_out: bool,
     /// Whether the action that waits for the signals is a delete.
     pub(crate) is_delete: bool,
 }
 
-/// Indicates whether an interrupted create can have started.
+/// Whether an engine may have reached a create before being interrupted.
 ///
-/// The create was part of a chunk, a sequence of actions that run in dependency order. The state of
-/// its dependencies therefore shows how far the chunk got.
+/// Applies to a create in a chunk, a sequence of actions that run in dependency order. The state of
+/// the resource's dependencies shows how far the engine got.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum LostPredecessors {
     /// The interrupted create cannot have started, for example because a dependency was never
     /// created.
     NeverCreated,
-    /// The interrupted create may have started, because all of its dependencies exist. Holds the
-    /// instance ids of those dependencies.
+    /// All dependencies exist, so the engine may have gone on to start the create. Holds the
+    /// instance ids of the dependencies.
     Present(Box<[InstanceId]>),
 }
 
@@ -267,8 +268,8 @@ pub(crate) fn check_and_snapshot(
         tainted: row.tainted,
         lost_predecessors: predecessors_of_lost_create(machine, row),
         sources: references.iter().map(source).collect(),
-        // No need to compare `effect.host` with this engine's host. If the interrupted call
-        // recorded a host, the probe is assigned only to engines on that host.
+        // A recorded `effect.host` is always this engine's host, because the probe is assigned only
+        // to engines on the recorded host.
         probes_local_call: assignment.action == Action::Probe
             && row
                 .effect
@@ -278,12 +279,12 @@ pub(crate) fn check_and_snapshot(
     })
 }
 
-/// Uses the state of an instance's dependencies to judge whether its interrupted create can have
-/// started.
+/// Infers from an instance's dependencies whether the engine may have reached the instance's create
+/// before being interrupted.
 ///
-/// Applies only to a create that was assigned together with those of its dependencies. Its inputs
-/// were unknown at that time, so it has no `target_fingerprint` (a digest of the inputs). That
-/// digest can be added later only after all dependencies have been observed.
+/// Applies only to a create that was queued behind its dependencies in a chunk. Such a create is
+/// recognized by its missing `target_fingerprint`, a digest of the inputs. The digest cannot be
+/// computed until all dependencies have been observed.
 fn predecessors_of_lost_create(
     machine: &StateMachine,
     row: &InstanceRow,
@@ -298,9 +299,9 @@ fn predecessors_of_lost_create(
     // A create starts only after its dependencies exist. If a dependency was never created, the
     // interrupted create cannot have started.
     //
-    // Types without an external object (`derived_id`) are an exception. Such an instance counts as
-    // absent once its result is lost, even if later steps have used its value. Creating it again
-    // may also give a different value.
+    // This does not hold for a dependency without an external object (`derived_id`). Its value may
+    // have been computed, used and then lost with the engine, which looks as if it was never
+    // created. Creating that dependency again may also give a different value.
     let never_created = |it: &&InstanceRow| {
         it.observed == ObservedState::Absent && !it.seen_present && !it.traits.derived_id
     };
@@ -315,7 +316,8 @@ fn predecessors_of_lost_create(
     all.then(|| LostPredecessors::Present(row.requires.clone()))
 }
 
-/// Checks that all dependencies are settled, or were applied earlier in this chunk.
+/// Checks that each dependency is either up to date, or was applied by an earlier step in
+/// `progress`.
 fn check_dependencies(
     machine: &StateMachine,
     instance: InstanceId,

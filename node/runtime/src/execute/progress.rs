@@ -18,7 +18,8 @@ use crate::lease::Engine;
 /// calls do not count against the engine's capacity.
 pub(super) struct WaitTracker {
     engine: Arc<Engine>,
-    /// Whether the provider has reported the call as idle, or `None` once the call has ended.
+    /// Whether the provider has reported that the call is only waiting for an external event.
+    /// `None` once the call has ended.
     is_waiting: Mutex<Option<bool>>,
 }
 
@@ -83,8 +84,8 @@ impl CallProgress {
         lock(&self.reported_id).take()
     }
 
-    /// Returns the notes for the user that the provider reported during the call, joined by
-    /// semicolons and with secrets redacted.
+    /// Returns the provider's user-facing remarks from this call, joined by semicolons and with
+    /// secrets redacted.
     pub(super) fn remarks(&self, request: &ProviderRequest) -> Option<Text> {
         let remarks = lock(&self.remarks).join("; ");
         (!remarks.is_empty()).then(|| request.redact(remarks).into())

@@ -80,11 +80,11 @@ pub(crate) struct ProviderRequest {
     definition: Arc<DefinitionRow>,
     properties: Properties,
     used: Option<ActionInputs>,
-    /// Secrets to redact from a probe's response. Used when the inputs of the interrupted action,
-    /// which normally supply the secrets, cannot be reconstructed.
+    /// Fallback list of secrets to redact from a probe's response. The list normally comes from
+    /// `used`, which is unset if the interrupted action's inputs cannot be reconstructed.
     secrets: Secrets,
-    /// The properties that a probe can still compare when the interrupted action's inputs cannot be
-    /// reconstructed.
+    /// The properties of an interrupted action, if only some are still known. A probe compares
+    /// these properties with the object.
     ///
     /// The first element holds the properties without references, whose values cannot have changed.
     /// The second names the remaining properties.
@@ -174,9 +174,8 @@ impl ProviderRequest {
             Action::Probe => request.prepare_probe(rows, progress)?,
         };
         if moved_from.is_some() {
-            // This probe reads the object at its old location, whereas the interrupted update
-            // targeted a new location. The object found cannot be the update's result, so do not
-            // compare it with the update's inputs.
+            // The interrupted update pointed the provider at a new endpoint, but this probe reads
+            // from the old endpoint. Do not mistake the object found there for the update's result.
             request.discard_target();
         }
         let ended = match ended {
@@ -237,8 +236,8 @@ impl ProviderRequest {
         }))
     }
 
-    /// Keeps a probe from concluding that the interrupted action succeeded, by discarding the
-    /// inputs that the object would be compared with. The secrets are kept for redaction.
+    /// Discards the interrupted action's inputs, so that a probe cannot match the object against
+    /// them and report success. The secrets are kept for redaction.
     fn discard_target(&mut self) {
         if let Some(used) = self.used.take() {
             self.secrets = used.secrets;
@@ -276,9 +275,8 @@ impl ProviderRequest {
             self.snapshot.assignment.target_fingerprint,
             &self.snapshot.lost_predecessors,
         ) {
-            // The interrupted create recorded no digest of its inputs, so compare dependencies
-            // instead. If every reference still resolves to an instance that the create depended
-            // on, the inputs are unchanged.
+            // The interrupted create recorded no digest of its inputs. Treat the inputs as
+            // unchanged if every reference resolves to the same instance as before.
             (None, Some(LostPredecessors::Present(required))) => {
                 let mut sources = self.snapshot.sources.values();
                 sources.all(|source| {
@@ -406,16 +404,16 @@ impl ProviderRequest {
         self.snapshot.continues_delete().then_some(request)
     }
 
-    /// Returns the existing object to import in place of a create. Also returned for the probe
-    /// after an interrupted import, because that probe repeats the import.
+    /// Returns the existing object to import, if this action is an import. A probe after an
+    /// interrupted import also qualifies, because that probe repeats the import.
     fn import(&self) -> Option<&ExistingObject> {
         let assignment = &self.snapshot.assignment;
         let creates = assignment.lost_action.unwrap_or(assignment.action) == Action::Create;
         let object = self.snapshot.import.as_ref();
         object.filter(|object| {
-            // Do not repeat an interrupted adoption of an object that a previous cluster left
-            // behind. The adoption either tagged that object or created a new object with this
-            // instance's ownership tag. An ordinary probe finds either by the tag.
+            // An interrupted `Adopt` need not be repeated. `Adopt` takes a previous cluster's
+            // object, or creates an object if none exists. Either way, the object gets this
+            // instance's ownership tag, so an ordinary probe finds it.
             let is_probe = assignment.action == Action::Probe && object.is_leftover();
             creates && self.used.is_some() && !is_probe
         })

@@ -16,15 +16,15 @@ use super::{MAX_BATCH_ITEMS, SelectionContext, Selector};
 use crate::dispatch::candidate::Candidate;
 use crate::dispatch::load::LoadKind;
 
-/// Minimum length at which a chain of dependent updates is assigned to an engine as one chunk. For
-/// a shorter chain, the saved log commits would amount to only milliseconds.
+/// Minimum length at which a chain of dependent updates is assigned to an engine all at once. Doing
+/// so avoids log commits between the updates, but a shorter chain would gain only milliseconds.
 const MIN_CHAIN_STEPS: usize = 8;
 /// If a type's provider calls take longer than this, its updates are assigned individually instead
 /// of as a chain. A chain saves two log commits per call, which is negligible for a slow call.
 const SLOW_CALL: Duration = Duration::from_millis(500);
 
 impl Selector {
-    /// Records the time from the selection of a provider call to the commit of its result.
+    /// Records the duration of a provider call, from scheduling until its result is committed.
     pub fn record_call_duration(&mut self, type_name: &str, duration: Duration) {
         if let Some(profile) = self.profiles.get_mut(type_name) {
             profile.is_slow = duration > SLOW_CALL;
@@ -40,8 +40,9 @@ impl Selector {
         candidate: &Candidate,
         limit: usize,
     ) -> Vec<WorkView> {
-        // Assigning updates as a chain saves log commits. That gains little if the stack has enough
-        // ready work to fill a batch, because many actions then share each commit anyway.
+        // Assigning dependent updates together reduces the number of log commits. That gains little
+        // if the stack has plenty of ready work, because many actions then share each commit
+        // anyway.
         let is_narrow = ctx.machine.stack(first.stack).is_some_and(|stack| {
             stack.row.options.parallelism.is_none() && stack.counts.ready < MAX_BATCH_ITEMS as u64
         });
@@ -64,9 +65,9 @@ impl Selector {
         }
     }
 
-    /// Returns whether dependent updates of this type may be assigned together, as a chunk. Types
-    /// with a rate or concurrency limit are excluded, because every update in a chunk counts
-    /// against the limit even before it starts.
+    /// Returns whether a sequence of updates of this type may be assigned all at once. Types with a
+    /// rate or concurrency limit are excluded, because an assigned update counts against the limit
+    /// even before it starts.
     fn can_chain(&mut self, type_name: &str) -> bool {
         let profile = self.profiles.get(type_name);
         profile.is_some_and(|profile| profile.forms_chains && !profile.is_slow)

@@ -1,4 +1,5 @@
-//! Extends a chunk with the dependent steps that can follow its first item on the same engine.
+//! Builds chunks. A chunk is an action followed by actions that depend on it, all assigned to one
+//! engine to run in order.
 
 use std::collections::BTreeMap;
 
@@ -14,8 +15,7 @@ impl Selector {
     /// Returns the actions to assign along with `first`, for the same engine to run in order.
     ///
     /// Provider calls are included only if they form a dependency chain, because independent calls
-    /// could run in parallel. Inline actions, which have no external object, are included
-    /// regardless of their dependencies' shape.
+    /// could run in parallel. Inline actions, which have no external object, need not form a chain.
     pub(super) fn followers(
         &mut self,
         ctx: &SelectionContext<'_>,

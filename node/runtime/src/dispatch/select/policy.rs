@@ -9,7 +9,7 @@ use anneal_statemachine::id::{StackId, Text};
 
 use super::Selector;
 
-/// The limits from a namespace's policy that apply while the selector picks a stack's work.
+/// The limits that a namespace's policy places on assigning a stack's work.
 #[derive(Default)]
 pub(super) struct TurnPolicy {
     /// The label, as `(key, value)`, that an engine must have to run the namespace's actions.
@@ -35,8 +35,8 @@ impl Selector {
                 return 0;
             }
             let pending = |id| self.pending_per_stack.get(&id).copied().unwrap_or(0);
-            // `stack` is added explicitly below, because `stacks_after` lists only named stacks. A
-            // stack that exists only to clean up orphaned objects has no name.
+            // Add `stack` explicitly, because `stacks_after` may omit it. That method lists stacks
+            // by name, and a stack that exists only to clean up orphaned objects is unnamed.
             let named = machine.stacks_after(policy.namespace(), "");
             let stacks = named.filter(|id| *id != stack).chain([stack]);
             limit.saturating_sub(stacks.map(|id| machine.running_in(id) + pending(id)).sum())

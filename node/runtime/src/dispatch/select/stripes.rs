@@ -15,27 +15,31 @@ use anneal_statemachine::view::Work;
 use super::{SelectionContext, Selector, is_small};
 use crate::dispatch::load::LoadKind;
 
-/// Number of positions from which a stack's ready work is taken in rotation.
+/// Number of evenly spaced cursors into a stack's list of ready work. The selector takes work from
+/// each cursor in rotation.
 ///
-/// The positions are evenly spaced, and the work tends to be grouped by resource type. Any type
-/// with at least `1 / STRIPES` of the work thus gets a position.
+/// The list tends to be grouped by resource type, so any type with at least `1 / STRIPES` of the
+/// work gets a cursor.
 const STRIPES: usize = 8;
-/// Maximum number of ready work items scanned to choose a stack's cursor positions. The scan holds
-/// the state lock.
+/// Maximum number of items scanned when dividing a stack's list of ready work into `STRIPES` parts.
+/// Limited because the scan holds the state lock.
 const MAX_STRIPED_ITEMS: usize = 65_536;
 
-/// Saved positions in a stack's list of ready work, besides the position in use. The selector
-/// rotates through them, so that different resource types make progress at the same time.
+/// The inactive cursors into a stack's list of ready work. The active cursor is in
+/// `Selector::cursors`. The selector rotates through the cursors, so that different resource types
+/// make progress at the same time.
 pub(super) struct Stripes {
     cursors: VecDeque<Work>,
-    /// Number of work items to select before the cursors are recomputed. Starts at the number of
-    /// items scanned to compute them, so that the scan has a constant amortized cost per item.
+    /// Number of work items to select before `cursors` is recomputed.
+    ///
+    /// Recomputing scans the ready work. After a scan of N items, N items are selected before the
+    /// next scan, which keeps the amortized cost per item constant.
     remaining: usize,
 }
 
 impl Selector {
-    /// Rotates to the stack's next cursor, so that the next turn starts in a different part of its
-    /// ready work. `selected` is the number of items that the last turn selected.
+    /// Moves to another part of the stack's list of ready work, for the next time that the stack is
+    /// served. `selected` is the number of items just taken from the current part.
     pub(super) fn next_stripe(
         &mut self,
         ctx: &SelectionContext<'_>,
@@ -60,9 +64,11 @@ impl Selector {
         }
     }
 
-    /// Chooses additional cursors, evenly spaced over the stack's ready work after `cursor`.
-    /// Returns `None` if interleaving types is pointless: the stack is small, or at most one of its
-    /// ready types needs provider calls.
+    /// Places evenly spaced cursors in the stack's list of ready work, after `cursor`. Rotating
+    /// through the cursors lets different resource types run at the same time.
+    ///
+    /// Returns `None` if that would gain nothing: the stack is small, or at most one type has
+    /// provider calls ready.
     fn spread(
         &mut self,
         ctx: &SelectionContext<'_>,

@@ -1,5 +1,5 @@
-//! Completes a request whose provider configuration reads resources or data sources. See
-//! [`anneal_resource::computed`].
+//! Fills in a request's provider configuration when that configuration references resources or data
+//! sources. See [`anneal_resource::computed`].
 
 use anneal_definition::provider::{DATA_SOURCE_PREFIX, ProviderConfig};
 use anneal_provider::{CallContext, Failure, FailureClass};
@@ -39,8 +39,8 @@ impl ProviderRequest {
     /// A configuration that references other resources or data sources is evaluated later, by
     /// [`Self::configure`].
     ///
-    /// Set `is_previous` if the provider's location has changed and `declared` is the old
-    /// configuration.
+    /// `is_previous` means that `declared` is the old configuration, from before a change of
+    /// endpoint.
     pub(super) fn load_config(
         &mut self,
         rows: &Rows<'_>,
@@ -124,9 +124,9 @@ impl ProviderRequest {
         };
         match resolved {
             Ok((resolved, location)) => {
-                // Store the provider's address with the object, to detect later if the address
+                // Store the provider's endpoint with the object, to detect later if the endpoint
                 // changes. Skip this for data sources and `external_id` objects, which are always
-                // read at the current address.
+                // read from the current endpoint.
                 let is_managed = !is_data_source && self.external_id.is_none();
                 if let Some(computed) = self.computed.as_mut().filter(|_| is_managed) {
                     computed.location = location.into_attribute();
@@ -186,8 +186,8 @@ impl ProviderRequest {
         if assignment.action == Action::Update {
             return Ok(None);
         }
-        // This probe follows an interrupted update that pointed the provider at a new location. The
-        // object is still at the old location, so read it there. Discard the update's inputs, so
+        // The action is a probe, and the interrupted update changed the provider's endpoint. Read
+        // the object from the old endpoint, where it still lives. Discard the update's inputs, so
         // that the object is not mistaken for the update's result.
         let prepared = existing.prepare(applied)?;
         self.discard_target();
@@ -209,10 +209,9 @@ impl ProviderRequest {
     /// Returns a closure that post-processes the call's result, for providers whose configuration
     /// reads other resources or data sources.
     ///
-    /// The closure adds an attribute that records the address that the provider called. Every
-    /// result needs this attribute, because reported attributes replace the stored attributes.
-    /// After a failure, the closure also discards the stack's cached tokens, so that the retry gets
-    /// new credentials.
+    /// The closure adds the provider's endpoint to the reported attributes. This is necessary after
+    /// every call, because reported attributes replace the stored attributes. After a failure, the
+    /// closure also discards the stack's cached tokens, so that the retry gets new credentials.
     pub(crate) fn after_computed_call<'e>(
         &self,
         env: &'e ProviderEnv,

@@ -37,8 +37,9 @@ impl ProviderRequest {
     /// Returns the result of an update if `ignore_changes` makes the provider call unnecessary, or
     /// `None` if the provider must be called.
     ///
-    /// The update succeeds at once if only ignored values changed. It fails if an ignored path
-    /// keeps a secret that the new definition would no longer mask.
+    /// The update succeeds at once if only ignored values changed. The update fails if it would
+    /// expose a secret: an ignored property keeps its old secret value, but the new definition no
+    /// longer marks the property as secret.
     pub(super) fn finish_ignored_update(
         &self,
         rows: &Rows<'_>,

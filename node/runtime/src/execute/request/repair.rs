@@ -1,8 +1,7 @@
 //! Determines whether a replacement is caused by drift or by an edit of the definition.
 //!
-//! An update also reverts any drift that has not been detected yet, which may require replacing the
-//! object. A user who submits a change consents only to the effects of that change, so the state
-//! machine must know when drift is the cause.
+//! While applying an edit, a provider may find drift that only a replacement can repair. The user
+//! consented to the edit but not to that replacement, so the state machine must know the cause.
 
 use std::panic::AssertUnwindSafe;
 
@@ -18,9 +17,8 @@ use super::ProviderRequest;
 use crate::execute::call::{ProviderResponse, wait_for_abort};
 
 impl ProviderRequest {
-    /// Returns whether `response` asks for a replacement because the object has drifted. Drift is
-    /// taken to be the cause if the changes to the declared properties alone would not force a
-    /// replacement.
+    /// Returns whether `response` asks for a replacement because the object has drifted. Any
+    /// replacement that the user's edits do not explain is attributed to drift.
     pub(crate) async fn is_replaced_for_drift(
         &self,
         ctx: &CallContext,
@@ -32,9 +30,9 @@ impl ProviderRequest {
         if because.is_empty() || !because.iter().all(|path| self.is_unchanged_property(path)) {
             return false;
         }
-        // The properties that force the replacement are all unchanged in the template, which
-        // suggests drift. An edit to another property could still be the cause. To find out,
-        // request a plan from the stored state, which has no drift.
+        // The properties that force the replacement are all unchanged in the template, but an edit
+        // to another property could still be the cause. Plan again from the stored state, which has
+        // no drift. If these properties no longer force a replacement, drift was the cause.
         //
         // If planning fails, assume drift. That is the safe choice, because the operator is then
         // asked for approval.
@@ -42,8 +40,9 @@ impl ProviderRequest {
         !because.iter().any(|path| declared.contains(path))
     }
 
-    /// Returns whether an edit to the resource's definition would force the replacement in
-    /// `response`, even without drift. Always returns `false` if the stack has no unrepaired drift.
+    /// For a stack with unrepaired drift, returns whether `response` asks for a replacement that
+    /// the user's edit alone would have required. For any other stack, skips the check and returns
+    /// `false`.
     pub(crate) async fn is_replaced_for_edit(
         &self,
         replica: &Replica,
@@ -98,8 +97,8 @@ impl ProviderRequest {
         }
     }
 
-    /// Returns whether `path` lies within a property of the resource type, and its desired value
-    /// equals its last applied value.
+    /// Returns whether the desired value at `path` equals the last applied value. Returns `false`
+    /// if `path` does not start with a property of the resource type.
     fn is_unchanged_property(&self, path: &PropertyPath) -> bool {
         let schema = self.registry.schema(&self.definition.type_name);
         let is_property = (schema.zip(path.top()))
