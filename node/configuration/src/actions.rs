@@ -200,8 +200,8 @@ pub(crate) fn outdated_data_sources(
     outdated.collect()
 }
 
-/// Removes the entries of `compiled.moved` that do not rename a stored instance. Such entries are
-/// unnecessary: the object is either deleted under its old name or imported under its new name.
+/// Removes the entries of `compiled.moved` that have no stored instance to rename. In those cases,
+/// the plan either deletes the object under its old name or imports the object under its new name.
 pub(crate) fn retain_renames(compiled: &mut Compiled, instances: &[PlannedInstance]) {
     let renamed = instances.iter().filter(|it| it.instance.is_some());
     let renamed: BTreeSet<_> = renamed.map(|instance| &instance.name).collect();

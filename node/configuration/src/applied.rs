@@ -31,9 +31,11 @@ struct AppliedConfig {
 }
 
 impl Applied {
-    /// Collects the last applied configuration of each settled instance without drift. `programs`
-    /// holds the provider plugins selected for this plan, and instances that were applied with
-    /// another plugin are skipped.
+    /// Collects the last applied configuration of each instance that is settled and has not
+    /// drifted.
+    ///
+    /// `programs` holds the provider plugins selected for this plan. Instances that were applied
+    /// with a different plugin are skipped.
     pub(crate) fn new(stored: &Stored<'_>, programs: &BTreeMap<ProviderAddress, Json>) -> Self {
         let settled = stored.managed();
         let settled = settled.filter(|(_, it)| it.is_settled && it.drift.is_none());
@@ -95,9 +97,11 @@ fn without(value: &Value, path: &[String]) -> Value {
     })
 }
 
-/// Returns whether `object` equals the stored JSON, which may omit null arguments and absent nested
-/// blocks. If the schema `block` is `None`, any empty collection also matches a missing key,
-/// because it could be an absent block.
+/// Returns whether `object` equals the stored JSON, which may omit null arguments and empty nested
+/// blocks.
+///
+/// `block` is the object's schema. Without a schema, nested blocks cannot be told apart from other
+/// collections, so any empty collection matches a missing key.
 pub(crate) fn members_equal(object: &Value, stored: &Values, block: Option<&Block>) -> bool {
     let is_known = |name: &String| name.starts_with('$') || object.get(name).is_some();
     let is_equal = |(name, value): (&anneal_hcl_value::Name, &Value)| {

@@ -1,5 +1,5 @@
-//! Describes the blocks of the stored and the planned resources, from which the planner derives the
-//! order of deletions.
+//! Builds the dependency graph between `resource` blocks, covering both existing and planned
+//! resources. The planner uses the graph to order deletions.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -39,9 +39,11 @@ impl Recorder<'_> {
         json::decode_typed(self.reviewed.get(key?)?, &Type::Dynamic).ok()
     }
 
-    /// Sends the read requests to the provider plugins. Expressions see paths under `apply/`, but
-    /// planning uses the files under `plan/`. Paths are therefore rewritten to `plan/` in the
-    /// requests, and back to `apply/` in the responses.
+    /// Sends the read requests to the provider plugins.
+    ///
+    /// File paths in expressions always start with `apply/`, but during planning the files are
+    /// actually in `plan/`. This method translates the paths in each request, and translates them
+    /// back in the response.
     fn read_plugins(&self, mut requests: Vec<ReadRequest>) -> Vec<Response<Value>> {
         let Some((plan, apply)) = self.copies else {
             return self.plugins.read(&requests);
@@ -56,9 +58,11 @@ impl Recorder<'_> {
         responses
     }
 
-    /// Returns whether a read must be sent to the provider plugin. A result replayed from the
-    /// preview normally makes that unnecessary. A data source that may write files runs again
-    /// anyway, because another preview may have rebuilt the `plan/` directory in the meantime.
+    /// Returns whether a read must be sent to the provider plugin.
+    ///
+    /// If the preview's result is being reused (`is_replayed`), the call is normally skipped. The
+    /// exception is a data source that may write files. Another preview may have wiped those files
+    /// from `plan/`, so they must be written again.
     fn needs_plugin(&self, request: &ReadRequest, is_replayed: bool) -> bool {
         let provider = &request.provider.config.provider;
         let writes_files = self.copies.is_some() && pin::uses_disk(provider);
@@ -99,8 +103,8 @@ impl Providers for Recorder<'_> {
         let forwarded = lookups.iter().filter(|it| it.3).map(|it| it.0.clone());
         let mut responses = self.read_plugins(forwarded.collect()).into_iter();
         let respond = |(request, key, reviewed, is_forwarded): (&ReadRequest, _, _, bool)| {
-            // Always read another stack's outputs again instead of replaying them. The recorded
-            // results come from the client, which could have altered them.
+            // Always read another stack's outputs afresh. The results saved by the preview are sent
+            // back by the client, which could have altered them.
             if let Some(response) = self.sources.read(request) {
                 return response;
             }

@@ -13,11 +13,12 @@
 //!     lock            held during a plan
 //! ```
 //!
-//! Paths end up in attributes, so expressions see only the paths of `apply/`.
+//! Expressions always see paths under `apply/`, even during a plan, because a path may be saved in
+//! a resource's attributes.
 //!
-//! The stack's head names the upload that the revision needs. Each action and each plan first
-//! installs that upload if the upload is still staged. A rejected submission therefore never changes
-//! `apply/`, and a crash after the commit loses nothing.
+//! Each revision records the id of its upload. Before an action or a plan runs, the current
+//! revision's upload is moved from `staged/` to `apply/` if necessary. A rejected submission
+//! therefore never changes `apply/`, and a crash after the commit loses nothing.
 
 mod copies;
 mod head;
@@ -45,8 +46,8 @@ pub(crate) struct WorkingDirectory<'a> {
     pub(crate) apply_root: String,
     /// The value of `path.cwd`.
     pub(crate) cwd: String,
-    /// The host and the uploaded files that the stack's current revision uses for its working
-    /// directory, if any.
+    /// Identifies the working directory of the stack's current revision, if any: the host that
+    /// stores the directory, and the upload that the directory contains.
     pub(crate) pin: Option<Pin>,
     host: &'a str,
     copies: Option<Copies<'a>>,
@@ -135,16 +136,16 @@ impl<'a> WorkingDirectory<'a> {
         copies.plan.to_str().zip(copies.apply.to_str())
     }
 
-    /// Detects a lost working directory. If this plan cannot access the files of earlier applies,
-    /// returns the host that used to store them.
+    /// Returns the host on which the stack was last applied, if the files from that apply are not
+    /// available to this plan.
     pub(crate) fn lost_on(&self) -> Option<&str> {
         let (pin, copies) = self.pin.as_ref().zip(self.copies.as_ref())?;
         (!copies.has_earlier_files()).then_some(&pin.host)
     }
 
-    /// Sets aside the uploaded and generated files for the apply. Returns a `Pin` with this host
-    /// and the id of those files. The new revision stores the `Pin`, so that its actions can find
-    /// and install the files.
+    /// Copies the uploaded and generated files to `staged/`, and returns a `Pin` that identifies
+    /// the copy. The new revision stores the `Pin`, so that its actions can find the files and move
+    /// them to `apply/`.
     pub(crate) fn stage(&self) -> Result<Option<Pin>, SubmitError> {
         let upload = self.copies.as_ref().map(Copies::stage).transpose();
         Ok(upload.map_err(disk_error)?.map(|upload| Pin {

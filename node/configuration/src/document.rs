@@ -1,4 +1,4 @@
-//! The summary and the document that describe a plan to the user.
+//! Renders a plan for the user, both as a summary of change counts and as a full document.
 
 use std::io::Write as _;
 
@@ -24,7 +24,8 @@ pub(crate) fn deposed(stack: &StoredStack) -> Vec<DeposedObject> {
     objects.collect()
 }
 
-/// Returns a summary with the counts and the deferred blocks.
+/// Summarizes a plan: the number of changes of each kind, and the blocks that are deferred to a
+/// later plan.
 pub(crate) fn counts(plan: &Plan, instances: &[PlannedInstance]) -> v1::PreviewSummary {
     let count = |wanted: fn(Action) -> bool| {
         let changes = plan.resources.iter();

@@ -1,8 +1,11 @@
-//! Evaluates late inputs from a stack's stored sources: ephemeral values, write-only arguments and
-//! credentials that expire. Their stored description is defined in [`anneal_hcl_compile::late`].
+//! Evaluates *late inputs*: ephemeral values, write-only arguments and credentials that expire.
+//! These values are never stored, so they are computed from the stack's source files just before a
+//! provider call. [`anneal_hcl_compile::late`] defines how a stack records which arguments are late
+//! inputs.
 //!
 //! The values exist only in the memory of this member, and belong to a single apply. Each ephemeral
-//! resource is opened once for an apply, so that all resources get the same generated password.
+//! resource is opened once per apply, so that, for example, all resources get the same generated
+//! password.
 
 mod evaluation;
 mod reads;
@@ -25,15 +28,17 @@ use self::evaluation::{Evaluation, EvaluationError};
 use self::session::Session;
 pub(crate) use self::settings::{LateSettings, is_needed};
 
-/// How long the ephemeral variables of a planned apply stay in memory if its revision is never
+/// How long to keep a plan's ephemeral variables in memory while waiting for the plan to be
 /// committed.
 const COMMIT_TIMEOUT: Duration = Duration::from_secs(10 * 60);
 
 /// Idle time after which the ephemeral resources of a converged stack are closed.
 const CONVERGED_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Idle time after which the ephemeral resources of an unfinished apply are closed. Longer than the
-/// slowest creates, so that their dependents and their retries get the same values.
+/// Idle time after which the ephemeral resources of an unfinished apply are closed.
+///
+/// Reopening an ephemeral resource can yield a different value, but retries and dependents must get
+/// the same value. The timeout is therefore longer than the slowest create operations.
 const UNFINISHED_IDLE_TIMEOUT: Duration = Duration::from_secs(6 * 60 * 60);
 
 /// Evaluates the arguments that are computed at call time instead of being stored: ephemeral
@@ -43,7 +48,8 @@ pub struct LateInputs {
     host_directory: PathBuf,
     limits: Limits,
     pool: PluginPool,
-    /// The values of each apply, keyed by the id in [`LateSettings::apply`].
+    /// The ephemeral variables and cached evaluation results of each apply, keyed by the id in
+    /// [`LateSettings::apply`].
     applies: Mutex<BTreeMap<String, Arc<Apply>>>,
 }
 
@@ -51,7 +57,7 @@ pub struct LateInputs {
 struct Apply {
     stack: StackKey,
     created: Instant,
-    /// The values of the ephemeral variables. Empty if this process did not plan the apply.
+    /// The values of the ephemeral variables. Empty if another process computed the plan.
     variables: Mutex<InputValues>,
     /// Cached results of data sources and ephemeral resources. The lock is held for a whole
     /// evaluation, so that concurrent requests reuse these results instead of reading twice.
@@ -92,8 +98,8 @@ impl LateInputs {
         }
     }
 
-    /// Performs periodic cleanup. Forgets an apply's values once a newer apply has superseded it or
-    /// its stack is deleted. Closes idle ephemeral resources, and renews those still in use.
+    /// Performs periodic cleanup. Removes an entry from `applies` once its stack is deleted or has
+    /// a newer apply. Closes idle ephemeral resources, and renews those still in use.
     pub fn sweep(&self) {
         let applies = lock(&self.applies).clone();
         for (id, apply) in applies {
@@ -187,8 +193,8 @@ impl LateInputs {
 }
 
 impl Drop for LateInputs {
-    /// Drops the applies on a new thread. Dropping them closes ephemeral resources, which blocks,
-    /// and the caller may be an async task.
+    /// Moves the cleanup of `self.applies` to a new thread. Closing ephemeral resources is a
+    /// blocking operation, and the caller may be an async task.
     fn drop(&mut self) {
         let applies = std::mem::take(&mut *lock(&self.applies));
         if !applies.is_empty() {

@@ -68,8 +68,8 @@ impl Configurations {
         }
     }
 
-    /// Sets the component that evaluates unstored arguments, such as ephemeral values, during an
-    /// apply. Each apply hands its ephemeral variables to this component.
+    /// Sets the evaluator for arguments that are computed just before a provider call, such as
+    /// ephemeral values. Each apply passes its ephemeral variables to the evaluator.
     #[must_use]
     pub fn with_late_inputs(mut self, late: Arc<LateInputs>) -> Self {
         self.late = Some(late);

@@ -21,8 +21,8 @@ pub(crate) fn mask(sandbox: &Sandbox, diagnostics: &mut [Diagnostic]) {
     }
 }
 
-/// Checks the providers, types and provisioners of all modules. Blocks without instances count too,
-/// because expanding a block may already need a plugin.
+/// Checks that `policy` allows every provider, resource type and provisioner in `config`. Also
+/// checks blocks that have no instances, because expanding a block may already start a plugin.
 pub(crate) fn check_config(
     policy: &Policy,
     config: &Config,
@@ -50,7 +50,8 @@ pub(crate) fn check_config(
     Ok(())
 }
 
-/// Checks the objects that a plan refreshes, whether or not the configuration still declares them.
+/// Checks that `policy` allows the provider and type of every object in `state`. A plan refreshes
+/// these objects even if the configuration no longer declares them.
 pub(crate) fn check_state(policy: &Policy, state: &State) -> Result<(), Violation> {
     if !policy.has_allow_lists() {
         return Ok(());

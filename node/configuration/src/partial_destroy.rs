@@ -11,8 +11,8 @@ use anneal_hcl_plan::{Action, Plan};
 
 use crate::stored::{Stored, managed_address};
 
-/// Returns the names of the resources that survive a targeted destroy with their stored
-/// definitions. Sets `compiled.outputs` to the outputs that reference only those resources.
+/// Returns the names of the resources that a targeted destroy leaves unchanged. Sets
+/// `compiled.outputs` to the outputs that reference only those resources.
 pub(crate) fn keep_remainder(
     compiled: &mut Compiled,
     config: &Config,

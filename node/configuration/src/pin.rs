@@ -16,12 +16,12 @@ pub(crate) fn uses_disk(provider: &ProviderAddress) -> bool {
     matches!(&*provider.type_name, "local" | "archive" | "external")
 }
 
-/// Returns whether the stack must be pinned to the host of its working directory. This is the case
-/// if the configuration has a provisioner, a provider that uses local files, or an argument that
-/// names a file in the directory.
+/// Returns whether the stack must run on the host that stores its working directory. This is the
+/// case if the configuration has a provisioner, a provider that uses local files, or an argument
+/// that names a file in the directory.
 ///
-/// `root` is the root module's path during the plan. `apply_top` is the top of the working
-/// directory during the apply.
+/// `root` is the path of the root module at plan time. `apply_top` is the path of the whole working
+/// directory at apply time.
 pub(crate) fn is_needed(
     config: &Config,
     plan: &Plan,

@@ -1,9 +1,11 @@
-//! The record of a reviewed plan, and the rules by which the plan becomes stale.
+//! Verifies that the plan being applied is the plan that the user reviewed.
 //!
-//! The client holds the record between the preview and the apply. The plan id is the record's
-//! digest. Engines keep working in the meantime. Instances that had pending work during the preview
-//! may therefore need different actions at the apply. That is allowed, as long as no additional
-//! object is destroyed.
+//! A preview returns a `Record` that summarizes the plan, and whose digest is the plan id. The
+//! client sends the record back with the apply request. The plan is then recomputed, and rejected
+//! as stale if it does not match the record.
+//!
+//! Earlier changes keep running between the preview and the apply. An instance that had pending
+//! work may therefore get a different action, as long as no additional object is destroyed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -22,7 +24,8 @@ use prost::Message;
 
 use crate::stored::Stored;
 
-/// The version of the record's format and meaning. Records of other versions are stale.
+/// Version of `Record`. Increment when the format or the meaning of a field changes. A plan
+/// recorded with another version is rejected as stale.
 const VERSION: u32 = 1;
 
 /// Length of a plan id, in hexadecimal digits.
@@ -88,8 +91,8 @@ struct Change {
 }
 
 impl Record {
-    /// Decodes the record of the previewed plan that an apply request carries. Fails if that plan
-    /// is stale. Returns `None` if the request is itself a preview.
+    /// Decodes the plan record that the client sent with an apply request, and fails if the plan is
+    /// stale. Returns `None` for a preview request.
     pub(crate) fn reviewed(
         request: &ConfigurationRequest<'_>,
     ) -> Result<Option<Self>, SubmitError> {
@@ -117,8 +120,10 @@ impl Record {
         Self::decode(request.repeats?).ok()
     }
 
-    /// Creates the record for a new plan. An apply copies the timestamp, the random seed and the
-    /// refresh decision from the `reviewed` preview, so that both compute the same plan.
+    /// Starts recording a new plan.
+    ///
+    /// An apply must reproduce the `reviewed` preview. The new record therefore reuses the
+    /// preview's timestamp, its random seed, and its choice of whether to refresh objects.
     pub(crate) fn begin(
         request: &ConfigurationRequest<'_>,
         reviewed: Option<&Self>,
@@ -128,8 +133,8 @@ impl Record {
         let now = SystemTime::now().duration_since(UNIX_EPOCH);
         let now = now.map_or(0, |elapsed| elapsed.as_secs().cast_signed());
         let is_observed = request.stack.is_some_and(|it| it.observed_ms.is_some());
-        // Do not rely on earlier drift checks if the working directory was lost, because they may
-        // have read files that no longer exist.
+        // If the working directory was lost, refresh instead of trusting earlier drift checks.
+        // Their results may be based on files that no longer exist.
         let trusts = is_observed && !is_directory_lost && !request.header.refresh;
         Self {
             version: VERSION,
@@ -147,8 +152,10 @@ impl Record {
         self.seed[..].try_into().unwrap_or_default()
     }
 
-    /// Records the names of the ephemeral variables in `given`. Their values are never saved, so
-    /// this fails if a variable was set for the `reviewed` plan but is missing now.
+    /// Records the names of the ephemeral variables in `given`.
+    ///
+    /// Ephemeral values are never saved, so the user must supply them again at apply time. Returns
+    /// an error if `given` lacks a variable that was set for the `reviewed` plan.
     pub(crate) fn set_ephemeral_variables(
         &mut self,
         given: &InputValues,
@@ -240,9 +247,9 @@ impl Record {
         let Some(reviewed) = reviewed else {
             return false;
         };
-        // Actions that were still pending may have produced values that the reviewed plan did not
-        // know. With those values, a replacement may become an update, or a change may disappear.
-        // Accept both outcomes.
+        // Values that were "known after apply" in the preview may be known now, because earlier
+        // actions have since finished. A replacement may then turn into an update, or a change may
+        // disappear. Accept both outcomes.
         let may_shrink = !self.unfinished.is_empty() && !reviewed.unknown.is_empty();
         match now {
             Some(now) if is_same_action => now.digest == reviewed.digest,
@@ -257,9 +264,11 @@ impl Change {
         matches!(&*self.action, "replace" | "delete" | "forget")
     }
 
-    /// Lists the unknown attributes of `planned`, and hashes the changed attributes that are not in
-    /// `skipped`. Unchanged attributes are left out, because some have a new value at every
-    /// refresh.
+    /// Fingerprints `planned`. Stores the names of its unknown attributes in `self.unknown`, and a
+    /// hash of its changed attributes (except `skipped`) in `self.digest`.
+    ///
+    /// Attributes that the plan does not change are not hashed, because providers report a
+    /// different value for some attributes at every refresh.
     fn describe(&mut self, planned: &ResourceChange, skipped: &[String]) {
         let mut hasher = blake3::Hasher::new();
         for (name, after) in planned.after.entries() {
@@ -302,8 +311,8 @@ pub(crate) fn stale(reason: &str) -> SubmitError {
     SubmitError::PlanOutdated(reason.to_owned())
 }
 
-/// Returns the digest of everything that the user supplies, except files that functions read and
-/// the values of ephemeral variables.
+/// Hashes the user's inputs to a plan. Excludes the values of ephemeral variables, and any files
+/// read by functions such as `file()`.
 pub(crate) fn digest_inputs(
     request: &ConfigurationRequest<'_>,
     loaded: &Loaded,

@@ -49,7 +49,7 @@ fn read_file(config: &Value, path: &str, host: &dyn Host) -> Result<Value, Strin
     )?;
     let stored = state_file::read_outputs(&bytes);
     let stored = stored.map_err(|error| format!("{}. {}", error.summary, error.detail))?;
-    // As in OpenTofu, an output of a state file is not sensitive in the reading configuration.
+    // As in OpenTofu, outputs lose their `sensitive` mark when they are read from a state file.
     let outputs = stored.into_iter().map(|it| (it.0, it.1.unmark_deep().0));
     Ok(with_outputs(config, outputs))
 }

@@ -154,9 +154,9 @@ impl Run<'_> {
         record.sources = sources.digest(&record.seed());
         record.files = host.digests();
         record.data_sources = recorder.results.take();
-        // The plan may have to run again, and can then reuse the results of its data sources. Do
-        // not reuse them if there were warnings, because a reused result would not report its
-        // warnings.
+        // If planning has to be retried, the next attempt reuses the data source results in
+        // `reads`. Pass no results if there were warnings, because only a real read reports the
+        // warnings again.
         let reads = match has_warnings {
             true => &no_results,
             false => &record.data_sources,

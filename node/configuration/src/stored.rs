@@ -95,7 +95,7 @@ impl<'a> Stored<'a> {
         programs
     }
 
-    /// Returns the directory in which the current revision runs its plugins.
+    /// Returns the working directory for provider plugins, as recorded in the current revision.
     pub(crate) fn directory(&self) -> Option<String> {
         let parameters = self.stack.parameters.iter();
         let providers = parameters.filter(|(name, _)| name.starts_with(PREFIX));

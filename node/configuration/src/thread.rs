@@ -5,8 +5,8 @@ use std::{panic, thread};
 use anneal_definition::{Budget, Limits};
 use anneal_planner::submit::SubmitError;
 
-/// Stack size of the planning thread, in bytes. The parser, the evaluator and values each have a
-/// depth limit, but their depths add up. Untouched pages cost no memory.
+/// Stack size of the planning thread, in bytes. Parsing, evaluation and value traversal each limit
+/// their recursion depth, but can run nested inside each other. Untouched pages cost no memory.
 const STACK_BYTES: usize = 256 << 20;
 
 /// Runs `job` on a new thread, under `limits`. Fails if the thread cannot be started.

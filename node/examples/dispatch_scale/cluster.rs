@@ -30,7 +30,8 @@ use crate::stats::{Samples, SplitMix64};
 use crate::types::{Kind, registry};
 
 const INLINE: &str = "Scale::Inline";
-/// Number of resource types that need a provider call. Real engines also offer several types.
+/// Number of simulated provider-backed resource types. Greater than 1 for realism, because a real
+/// engine supports several types.
 const CALLS: u64 = 16;
 /// Simulated latency of a log commit, including the fsync.
 const ROUND_MS: u64 = 5;
@@ -126,7 +127,7 @@ impl Cluster {
         }
     }
 
-    /// Runs until all stacks have converged or the decision or time limit is reached.
+    /// Runs until all stacks have converged, or until `--decisions` or `--time-limit` is reached.
     pub(crate) fn measure(mut self) -> Measurements {
         let before = memory::resident();
         (1..=self.figures.engines).for_each(|member| self.register(member));
@@ -356,8 +357,8 @@ impl Cluster {
         self.times.decided.add(began.elapsed());
     }
 
-    /// Records an assignment for `stack`. For a small stack, also records how many decisions it had
-    /// to wait.
+    /// Records an assignment for `stack`. For a small stack, also records the delay, measured as
+    /// the number of scheduler runs since the stack was created.
     fn record_assignment(&mut self, stack: StackId, decisions: u64) {
         let Some(small) = self.small.get_mut(&stack) else {
             return;

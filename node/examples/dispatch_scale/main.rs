@@ -72,7 +72,7 @@ fn main() -> Result<(), Box<dyn Error>> {
     Ok(())
 }
 
-/// Measures a single engine count in a child process.
+/// Runs the benchmark with the given number of engines, in a child process.
 fn measure_in_subprocess(flags: &Flags, engines: u64) -> Result<Measurements, Box<dyn Error>> {
     let numbers = [
         ("--engines", engines),

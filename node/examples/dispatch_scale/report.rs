@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::stats::Percentiles;
 
-/// Measurements for a single engine count.
+/// The results of a benchmark run with a fixed number of engines.
 #[derive(Clone, Debug, Default, Serialize, Deserialize)]
 pub(crate) struct Measurements {
     pub(crate) engines: u64,
@@ -24,7 +24,7 @@ pub(crate) struct Measurements {
     pub(crate) decision: Percentiles,
     /// Decision time per assigned item.
     pub(crate) item: Percentiles,
-    /// Time per decision that assigned no work.
+    /// Duration of the scheduling decisions that found no work to assign.
     pub(crate) idle: Percentiles,
     /// Time to collect the candidate engines.
     pub(crate) candidates: Percentiles,
@@ -34,11 +34,12 @@ pub(crate) struct Measurements {
     pub(crate) decided: Percentiles,
     /// Time for the state machine to apply a batch of assignments, for comparison.
     pub(crate) apply: Percentiles,
-    /// Time to recount the load of all engines with `most_in_flight` actions in flight.
+    /// Time to recompute the load of every engine, measured while `most_in_flight` actions are
+    /// running.
     pub(crate) count_all: Percentiles,
     pub(crate) most_in_flight: u64,
-    /// Longest time that a small stack waited for its first and for its last assignment. Measured
-    /// in scheduling decisions that assigned work.
+    /// Longest delay before a small stack got its first assignment, as a count of scheduling
+    /// decisions that assigned work. `longest_wait_last` is the same for the last assignment.
     pub(crate) longest_wait_first: u64,
     pub(crate) longest_wait_last: u64,
     /// Number of small stacks created.

@@ -19,7 +19,7 @@ pub(crate) struct Percentiles {
     pub(crate) p50_us: f64,
     /// 99th percentile.
     pub(crate) p99_us: f64,
-    /// Maximum.
+    /// The longest sample, in microseconds.
     pub(crate) max_us: f64,
 }
 

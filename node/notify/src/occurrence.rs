@@ -82,8 +82,8 @@ pub(crate) struct Replayed {
     pub(crate) event_count: u64,
 }
 
-/// Calls `visit` for each stored event of `namespace` after log index `cursor` that webhooks can
-/// report. Performs blocking storage reads.
+/// Reads the stored events of `namespace` after log index `cursor`, and calls `visit` for each
+/// event that is relevant to webhooks. Performs blocking storage reads.
 pub(crate) fn replay(
     replica: &Replica,
     namespace: &str,

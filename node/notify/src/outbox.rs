@@ -20,9 +20,9 @@ use crate::{
 const MAX_QUEUED: u64 = 10_000;
 /// Age after which a failed notification is dropped. Covers an outage over a weekend.
 const MAX_AGE_MS: u64 = 3 * 24 * 60 * 60 * 1000;
-/// Maximum number of quiet periods tracked at once, which bounds the size of the outbox record.
-/// During a quiet period, a stack's repeated events are counted and then sent as one summary. At
-/// the limit, the oldest period ends early.
+/// Maximum number of concurrent *quiet periods*: time windows in which a stack's repeated events
+/// are merged into a single notification. The limit bounds the size of the stored outbox. At the
+/// limit, the oldest period ends early.
 const MAX_QUIET_PERIODS: usize = 500;
 /// The cursor is committed after this many events even if none caused a notification. This limits
 /// how many events a new leader must replay.

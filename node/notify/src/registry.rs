@@ -1,4 +1,5 @@
-//! Validates changes to a namespace's webhooks, and returns them as record writes.
+//! Validates changes to a namespace's webhooks, and returns the `RecordWrite`s for the caller to
+//! commit.
 
 use anneal_proto::v1::{
     AddWebhookRequest, StoredOutbox, WebhookConfig, WebhookEvent, WebhookFormat, WebhookInfo,
@@ -91,8 +92,8 @@ pub fn add(
     ])
 }
 
-/// Returns the writes that remove a webhook and its queue. The writes conflict with a concurrent
-/// change to the queue, so no record is left behind.
+/// Returns the writes that remove a webhook and its queue. Committing the writes fails if the queue
+/// has changed in the meantime. Otherwise, a newly queued notification would be left behind.
 ///
 /// # Errors
 ///
@@ -114,7 +115,7 @@ pub fn remove(
         .collect())
 }
 
-/// Returns a webhook's configuration, which must not be returned to a client.
+/// Returns a webhook's configuration. The result contains secrets, so never send it to a client.
 ///
 /// # Errors
 ///

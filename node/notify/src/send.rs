@@ -12,8 +12,10 @@ use crate::{payload, signature::SigningKey};
 /// Time limit from the name lookup to the response headers. The response body is never read.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// A failed delivery attempt. No variant holds the HTTP client's error text, which may quote the
-/// secret URL, because users with the viewer role can read this error.
+/// A failed delivery attempt.
+///
+/// Users with the viewer role can read this error. The HTTP client's error text may contain the
+/// secret URL, so no variant includes that text.
 #[derive(Debug, thiserror::Error)]
 pub enum DeliveryError {
     #[error("the receiver returned HTTP {status}")]

@@ -31,8 +31,8 @@ const RESUME_POLL_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The events and record changes that a batch of applied log entries produced in a namespace.
 ///
-/// A replay from storage sees either the whole batch or none of the batch, so a webhook's cursor
-/// never points into the middle of an `Update`.
+/// A webhook has always processed either all of an `Update` or none of it. This holds even after
+/// the webhook catches up from storage, because a batch becomes visible in storage atomically.
 #[derive(Default)]
 pub(crate) struct Update {
     /// The log index of the last entry in this batch.

@@ -57,8 +57,8 @@ pub(crate) struct ResourceSnapshot {
     /// Set if the resource has reported drift or was marked healthy.
     drift_since: Option<u64>,
     deposed: Vec<InstanceId>,
-    /// A replaced instance that must still be deleted. Its wait reason is appended to the
-    /// resource's reason.
+    /// A replaced instance that must still be deleted. The resource's status message also explains
+    /// why that deletion is pending.
     blocking_instance: Option<InstanceId>,
     /// Explains why repairing the resource's drift needs an operator's approval. Shown after the
     /// description of the drift.
@@ -78,7 +78,7 @@ pub(crate) struct ResourceDetail {
 }
 
 /// Copies a resource's in-memory state while the state lock is held. Returns `None` if the resource
-/// is not listed.
+/// does not exist or has no phase to display.
 pub(crate) fn snapshot_resource(
     state: &StateMachine,
     id: ResourceId,
@@ -239,8 +239,8 @@ fn next_retry_ms(state: &StateMachine, stack: StackId, wait: Option<&WaitReason>
     state.stack(stack)?.blocker.is_none().then_some(due_ms)
 }
 
-/// Returns why the repair of a resource's drift needs approval. This needs a separate lookup,
-/// because the resource still counts as settled and its wait reason does not mention the approval.
+/// Returns why the repair of a resource's drift needs approval. `WaitReason` does not cover this
+/// case: a resource whose repair awaits approval still counts as settled.
 pub(super) fn held_repair(state: &StateMachine, view: &ResourceView<'_>) -> Option<Message> {
     let reason = state.hold_reason(view.current?.id)?;
     (!reason.is_destructive()).then(|| reason.message())
@@ -277,8 +277,8 @@ pub(crate) fn pending_resource(
     })
 }
 
-/// The dependencies or dependents of a resource. All ids are collected at once, but names are
-/// copied in batches because that is slower.
+/// The dependencies or dependents of a resource. Collecting ids is fast, but copying names is slow.
+/// To keep the state lock short, ids are resolved to names in batches of `NAMES_PER_LOCK`.
 #[derive(Default)]
 struct Neighbours {
     names: Vec<String>,
@@ -491,7 +491,7 @@ impl ResourceSnapshot {
         shown.reason = resource_reason(details);
     }
 
-    /// Appends the provider's error messages to the reasons of the resource and its deposed
+    /// Appends the provider's error messages to the `reason` fields of the resource and its deposed
     /// instances.
     fn add_error_messages(&mut self, rows: &Rows<'_>) -> std::io::Result<()> {
         let found = last_error_message(rows, self.id, self.current)?;
@@ -501,8 +501,8 @@ impl ResourceSnapshot {
             set_failure(shown, Some(message));
             add_cause(&mut shown.reason, &mut shown.reason_details, message);
             if matches!(message, Message::ActionRestricted { .. }) {
-                // The action was forbidden by a restriction, so it never ran. Report the previous
-                // create or update, which completed, as the resource's last action.
+                // `restricted_actions` prevented the failed action from running. Report the last
+                // completed create or update instead.
                 let completed_action = if shown.updated_ms > 0 {
                     "update"
                 } else {

@@ -269,8 +269,8 @@ impl Api {
         let mut after = start.map(|[after]| Text::from(after));
         let mut page = ResourcePage::new(message.page_size);
         loop {
-            // The stored rows determine which ids in the in-memory state are secret, so read both
-            // from the same snapshot.
+            // Read the in-memory state and the stored rows from the same snapshot. The rows
+            // determine which physical ids must be masked, so the two must agree.
             let last = self.replica.read_then(
                 |state| next_batch(state, (stack, after.as_ref()), &filter, detail),
                 |(found, last), rows| {
@@ -294,8 +294,8 @@ impl Api {
         }
     }
 
-    /// Returns the physical id to use when an operator resolves a resource as present. Uses the
-    /// supplied id, falling back to the recorded one.
+    /// Returns the physical id for a `Resolve` request in which the operator confirms that the
+    /// object exists. Uses `given`, or the recorded id if `given` is empty.
     fn resolve_physical_id(
         &self,
         namespace: &str,

@@ -26,7 +26,8 @@ const MAX_NAME_BYTES: usize = 128;
 /// Maximum size of a secret's value. Large enough for a certificate chain, and below Linux's size
 /// limit for an environment variable.
 const MAX_VALUE_BYTES: usize = 64 * 1024;
-/// Limit on all names and values of a namespace, which must fit into a process's environment.
+/// Maximum total size of a namespace's secrets, counting names and values. The secrets must fit
+/// into a process's environment variables.
 const MAX_NAMESPACE_BYTES: usize = 256 * 1024;
 /// Variables that Anneal sets itself, or that control how programs are found and loaded.
 const RESERVED_NAMES: [&str; 6] = ["BASH_ENV", "ENV", "GCONV_PATH", "HOME", "PATH", "TMPDIR"];

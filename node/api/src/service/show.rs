@@ -1,5 +1,5 @@
-//! Reads a single stack, its outputs, or a single resource. In-memory state is read first, followed
-//! by the rows that the state references.
+//! Reads a single stack, its outputs, or a single resource. Each read starts with the in-memory
+//! state, and then loads the details from storage.
 
 use anneal_planner::{
     preview::given_properties,

@@ -287,7 +287,7 @@ impl Api {
         };
         let id = match is_scaling_policy(&found.type_name) {
             true if self.replica.read(is_suspended) => Some(SUSPENDED_SIGNAL_ID.into()),
-            // Give each signal to a scaling policy a unique id, so that repeated signals all count.
+            // Use a unique id, so that repeated scaling signals are not discarded as duplicates.
             true => Some(Text::from(random_signal_id(&request).to_string())),
             false => id,
         };

@@ -27,8 +27,9 @@ use crate::access::disclosure::Disclosure;
 /// 150 bytes.
 const MAX_SUMMARIES: usize = 200_000;
 
-/// Summaries of parameter blobs, by digest, so that listing stacks and searching for a backend read
-/// each blob only once. Clones share the cache.
+/// Caches the `Summary` of each stack's stored parameters, keyed by their digest. Avoids rereading
+/// the parameters whenever stacks are listed or looked up by Terraform backend. Clones share the
+/// cache.
 #[derive(Clone, Default)]
 pub(crate) struct SummaryCache(Arc<Mutex<HashMap<Digest, Summary>>>);
 

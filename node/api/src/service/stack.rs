@@ -18,8 +18,8 @@ use self::reason::status_reason;
 use super::{coded::stack_reason, mask::MASK, outputs::OutputRenderer};
 use crate::overview::counts_to_proto;
 
-/// A `v1::Stack` whose outputs are not filled in yet. `head` is the digest of the stored part of
-/// the template that defines the outputs.
+/// A `v1::Stack` whose outputs are not filled in yet. The output definitions are in the blob with
+/// the digest `head`.
 pub(crate) struct StackSnapshot {
     pub(crate) stack: v1::Stack,
     pub(crate) head: Option<Digest>,

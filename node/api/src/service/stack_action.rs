@@ -28,9 +28,9 @@ pub(super) fn inherited_action(last: Option<LastAction>) -> Option<ActionAndStat
     }
 }
 
-/// Returns the Heat action and status of an unsettled resource. `own` is the result derived from
-/// the resource alone, which a stack-wide check, suspend or resume may override. For example, an
-/// update during a suspend is shown as `suspend`.
+/// Adjusts the Heat action and status of an unsettled resource (`own`) to reflect a stack-wide
+/// check, suspend or resume. For example, a resource update during a stack suspend is shown as
+/// `suspend`.
 pub(super) fn during_stack_action(
     last: Option<LastAction>,
     phase: Phase,

@@ -205,9 +205,8 @@ impl Stacks for Api {
         let message = on_leader!(self, request, StacksClient, resume, forward_without_timeout);
         let target = parse_verb_target(&message)?;
         let now = self.replica.stack(&target.namespace, &target.name);
-        // Resume has two meanings. If the stack is suspended or being suspended, undo the
-        // suspension. Otherwise unpause the stack. A stack that was paused partway through a
-        // suspension is only unpaused.
+        // Resume undoes either a suspend or a pause. If both apply, a completed suspend is undone
+        // first. If the pause interrupted the suspend, only the pause is undone.
         let is_suspending = |id| self.replica.read(|state| state.is_suspending(id));
         if now.is_some_and(|now| now.options.suspended || (is_suspending(now.id) && !now.paused)) {
             let outcome = self.submitter.suspend(&target, false).await;
@@ -347,8 +346,8 @@ impl Stacks for Api {
             .replica
             .read(|state| history::page(state, id, &message))?;
         if let Some(redactor) = self.redactor(id, disclosure) {
-            // Redact the author field, because a revision that the cluster created automatically
-            // stores its reason in that field.
+            // `by` is not always a user name. For a revision that the cluster created
+            // automatically, the field holds a free-text reason, which needs redaction.
             page.revisions
                 .iter_mut()
                 .for_each(|it| redactor.text(&mut it.by));

@@ -1,5 +1,7 @@
-//! Receives submissions and previews on the leader. Other members stream them on to the leader.
-//! The leader delegates the plan of a Terraform configuration to the host of its working directory.
+//! Receives submissions and previews on the leader. Other members forward them to the leader.
+//!
+//! A Terraform configuration must be planned on the host that stores its working directory, so the
+//! leader delegates planning to that host.
 
 mod delegation;
 mod drift_monitor;
@@ -69,7 +71,10 @@ impl Api {
     }
 
     /// Commits a submission. The caller must already have checked whether the namespace's policy
-    /// requires a review. For `destruction_refusal`, see `Submitter::destruction_refusal`.
+    /// requires a review.
+    ///
+    /// If `destruction_refusal` is set, a Terraform change that deletes or stops managing an object
+    /// fails with that message.
     pub(super) async fn submit_as_leader(
         &self,
         received: ReceivedSubmission,
@@ -177,8 +182,9 @@ impl Api {
         let outcome = leader.forward_without_timeout(chunks, send);
         outcome.await.map_err(|mut status| {
             if !uploaded.load(Ordering::Relaxed) {
-                // Let the client retry. The upload was incomplete, so the leader had not begun to
-                // compile this submission and cannot have crashed because of it.
+                // `LEADER_LOST` stops the client from retrying a submission that may have crashed
+                // the leader. The leader never received this submission in full and so never
+                // compiled it, which makes a retry safe.
                 status.metadata_mut().remove(LEADER_LOST);
             }
             status
@@ -251,8 +257,9 @@ impl Api {
         self.attach_delegation(&permit.caller, header).await
     }
 
-    /// Stores an external user's delegated credentials in the header. Only members may supply this
-    /// field themselves, so the field is cleared for other callers.
+    /// Sets `header.delegated` to the caller's delegated credentials, if the caller is an external
+    /// user. A value already in that field is discarded, unless the request comes from a cluster
+    /// member.
     async fn attach_delegation(
         &self,
         caller: &Caller,
@@ -325,7 +332,8 @@ impl Stream for ForwardedChunks {
     }
 }
 
-/// The chunks of a submission, which the client may send individually or as a single message.
+/// Yields the chunks of a submission. The client may stream the chunks separately, or pack them all
+/// into a single gRPC message.
 struct SubmissionStream {
     incoming: Streaming<v1::SubmitChunk>,
     unpacked: VecDeque<v1::SubmitChunk>,

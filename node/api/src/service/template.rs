@@ -53,7 +53,7 @@ pub(crate) fn chunks(
         buffer: Bytes::new(),
     };
     try_unfold(start, |mut stream| async move {
-        // Reading, parsing and rendering fragments blocks, so use a blocking thread.
+        // `fill_buffer` reads from storage, parses and renders, so run it on a blocking thread.
         while stream.buffer.is_empty() && !matches!(stream.rendering, RenderStage::Done) {
             let read = spawn_blocking(move || stream.fill_buffer().map(|()| stream));
             stream = read
@@ -72,7 +72,8 @@ struct TemplateStream {
     stack: StackId,
     show_secrets: bool,
     redactor: Option<Redactor>,
-    /// Masks the values of sensitive variables in a configuration, unless the caller asked for them.
+    /// Masks the values of sensitive variables in a configuration. `None` if the caller requested
+    /// the values in clear text.
     hidden_parameters: Option<Redactor>,
     /// Whether to return a CloudFormation template in its original form.
     as_written: bool,
@@ -143,7 +144,8 @@ impl TemplateStream {
     }
 
     /// Writes everything except the template's resources to `text`, and returns a renderer for the
-    /// resources. Returns `None` if nothing is left to write, as for a Terraform configuration.
+    /// resources. Returns `None` if `text` already holds the whole source, as for a Terraform
+    /// configuration.
     fn render_head(&mut self, text: &mut String) -> Result<Option<TemplateRenderer>, SubmitError> {
         let now = self.replica.read(|state| {
             let row = state.stack(self.stack)?.row;

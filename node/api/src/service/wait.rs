@@ -45,7 +45,8 @@ pub(super) fn follows_error(wait: &WaitReason) -> bool {
     )
 }
 
-/// Returns the replaced instance of a resource that most needs attention, with its wait reason.
+/// Picks a replaced instance of resource `id` that is still waiting, and returns the reason for the
+/// wait. Prefers an instance that is blocked, then an instance that has had an error.
 pub(super) fn replaced_instance(
     state: &StateMachine,
     id: ResourceId,
@@ -76,7 +77,8 @@ pub(super) fn wait_message(
     }
 }
 
-/// Returns a message if no engine of the namespace's pool can run a pending action of the resource.
+/// Returns a message if the resource has a pending action that no engine can run. Applies only if
+/// the namespace's policy restricts actions to an engine pool.
 pub(super) fn missing_pool(
     state: &StateMachine,
     policy: &Policy,
@@ -115,8 +117,8 @@ pub(super) fn out_of_service(state: &StateMachine, stack: &str) -> Message {
     }
 }
 
-/// Formats a resource's wait reason. If a replacement failed and the object is being recreated from
-/// the previous definition, also includes the replacement's error.
+/// Formats a resource's wait reason. If the old object is being restored after a failed
+/// replacement, also includes the replacement's error.
 pub(super) fn format_resource_wait(
     wait: Message,
     view: &ResourceView<'_>,

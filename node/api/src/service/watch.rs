@@ -72,9 +72,10 @@ impl WatchScope {
         }
     }
 
-    /// Returns whether the watched stack was deleted. A row without a name counts as deleted: an
-    /// action result that arrives after the deletion can briefly restore the stack's row in that
-    /// form.
+    /// Returns whether the watched stack was deleted.
+    ///
+    /// If an action finishes after the deletion, its result can briefly recreate the stack's row
+    /// with `owns_name` set to `false`. Such a stack still counts as deleted.
     fn is_deleted(&self, state: &StateMachine) -> bool {
         match self {
             Self::Stack(id) => state.stack(*id).is_none_or(|stack| !stack.row.owns_name),
@@ -92,8 +93,8 @@ struct EventBatch {
     events: Vec<Event>,
     /// The names of the watched stacks, read from the same snapshot as the events.
     names: StackNames,
-    /// If this batch brings the watch up to date, the last applied log index at the time of the
-    /// read. `None` if more stored events remain.
+    /// The last applied log index at the time of the read, or `None` if more stored events follow
+    /// this batch.
     complete_through: Option<u64>,
 }
 
@@ -173,11 +174,11 @@ pub(crate) async fn start(
     Ok(ReceiverStream::new(stream))
 }
 
-/// The log indexes up to which the events of the watched stacks have been pruned.
+/// Records how much of the watched stacks' event history has been pruned.
 #[derive(Clone, Copy, Default)]
 struct PrunedHistory {
-    /// The log index from which no watched stack has lost events to pruning. 0 if nothing was
-    /// pruned.
+    /// The event history of every watched stack is complete from this log index onwards. 0 if
+    /// nothing was pruned.
     starts_at: u64,
     /// The highest log index at which a stack was removed together with its history.
     removed_at: u64,
@@ -280,10 +281,10 @@ impl WatchTask {
         Ok(())
     }
 
-    /// Drops the names of deleted stacks once all applied events have been sent.
+    /// Drops the cached names of deleted stacks once all applied events have been sent.
     ///
-    /// The names cannot be dropped at the deletion event, because more events may follow: a late
-    /// action result can briefly bring a deleted stack back without a name.
+    /// Dropping a name at the deletion event would be too early. An action that finishes after the
+    /// deletion can produce more events, and only this cache still has the name to label them with.
     fn forget_names(&mut self) {
         if !self.has_deleted_stacks {
             return;
@@ -310,8 +311,8 @@ impl WatchTask {
         self.is_stale = true;
         loop {
             let page = self.read_batch()?;
-            // A watched stack that has since been deleted keeps the name recorded when the watch
-            // started.
+            // Merge instead of replacing, because `page.names` lacks the stacks that were deleted
+            // during the watch.
             self.names.merge(page.names);
             for event in page.events {
                 self.send_event(&event).await?;
@@ -325,8 +326,8 @@ impl WatchTask {
         Ok(())
     }
 
-    /// Returns the next events of the watched stack after its deletion, or `None` if the retained
-    /// events are incomplete.
+    /// Returns the next batch of events when the watched stack no longer exists. Returns `None` if
+    /// some of the unsent events have been pruned.
     fn deleted_stack_events(&self, rows: &Rows<'_>) -> Result<Option<Vec<Event>>, Status> {
         let WatchScope::Stack(id) = self.scope else {
             return Ok(None);
@@ -376,8 +377,8 @@ impl WatchTask {
                         complete_through,
                     });
                 }
-                // Deleting the stack removed all of its events except the last. End the watch with
-                // an error instead of skipping the missing events.
+                // Unsent events were erased together with the stack. End the watch with an error
+                // instead of silently skipping them.
                 let text =
                     "the stack and its history were deleted before the watch received all events";
                 return Err(status(Code::OutOfRange, "history_gone", text));
@@ -439,8 +440,9 @@ impl WatchTask {
                 "cannot watch from index {after}: the retained history starts at index {before}"
             ));
         }
-        // The log entry at index `removed` erased a stack's events, possibly including the entry's
-        // own events. Unless the watch is already past that entry, some events may be lost.
+        // `removed` is the index of the log entry that erased a stack's history. The watch may have
+        // missed events unless the cursor is past the end of that entry, whose own events may have
+        // been erased too.
         if (removed, END_OF_ENTRY) > self.cursor && removed > self.pruned.removed_at {
             return gone(format!(
                 "the watch may have missed events: a stack and its history were removed at index \
@@ -572,8 +574,8 @@ impl WatchTask {
 fn history_start(state: &StateMachine, ids: &[StackId]) -> u64 {
     let begins = |id: &StackId| {
         let row = state.stack(*id)?.row;
-        // A late action result can briefly restore the row of a deleted stack, with `owns_name`
-        // unset. Ignore such a row, because deletions are detected separately.
+        // Ignore a deleted stack (`owns_name` is `false`), because deletions are detected
+        // separately. Its row can briefly reappear if an action finishes after the deletion.
         Some(row.events_from).filter(|from| row.owns_name && *from > id.0)
     };
     ids.iter().filter_map(begins).max().unwrap_or_default()

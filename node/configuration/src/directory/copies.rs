@@ -37,8 +37,10 @@ pub(super) struct Copies<'a> {
 }
 
 impl<'a> Copies<'a> {
-    /// Locks the `plan/` directory and rebuilds it from the files in `upload`. Pass `pin` only if
-    /// this host has the working directory of the stack's current revision.
+    /// Locks the `plan/` directory and rebuilds it from the files in `upload`.
+    ///
+    /// `pin` identifies the files of the stack's current revision. Pass `None` unless those files
+    /// are on this host.
     pub(super) fn prepare(
         storage: Storage,
         upload: Upload<'a>,
@@ -129,8 +131,8 @@ impl<'a> Copies<'a> {
         tree::create_directory(&self.plan, &self.manifest.root)
     }
 
-    /// Stages the uploaded files and the files that the plan generated, and returns the id of the
-    /// upload. Returns the id of the installed upload if `apply/` is up to date.
+    /// Copies the uploaded and generated files to `staged/`, and returns their upload id. If
+    /// `apply/` already has the same files, copies nothing and returns the existing id.
     pub(super) fn stage(&self) -> io::Result<String> {
         let previous = self.previous.as_ref();
         let previous = previous.filter(|it| it.root == self.manifest.root);

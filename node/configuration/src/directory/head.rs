@@ -1,5 +1,8 @@
-//! Records which host has a stack's working directory, and which set of uploaded files belongs in
-//! that directory. Both are saved in the stack's *head*: its declaration without the resources.
+//! Records where a stack's working directory is (a host) and which files it should contain (an
+//! upload id).
+//!
+//! Both values are saved in the stack's *head*, the stored JSON document that describes everything
+//! except the resources.
 
 use serde::Deserialize;
 use serde_json::Value as Json;
@@ -15,8 +18,8 @@ pub(crate) struct Pin {
 }
 
 impl Pin {
-    /// Parses the pin from `head`, the JSON of a stack's declaration without its resources. Returns
-    /// `None` if the stack has no working directory.
+    /// Reads the `host` and `upload` fields from the stack's `head` JSON. Returns `None` if they
+    /// are missing, which means that the stack has no working directory.
     pub(crate) fn stored(head: &str) -> Option<Self> {
         serde_json::from_str(head).ok()
     }

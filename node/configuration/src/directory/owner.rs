@@ -61,8 +61,8 @@ pub(super) fn assign(top: &Path, sandbox: &Sandbox) -> io::Result<()> {
     directory.set_permissions(Permissions::from_mode(PRIVATE))?;
     let (uid, gid) = (Some(Uid::from_raw(uid)), Some(Gid::from_raw(gid)));
     for path in tree::scan(top)?.into_keys().chain([".".into()]) {
-        // Never follow symbolic links. The previous owner may still be running, and could replace
-        // an entry with a link that leads outside the copy.
+        // Never follow symbolic links. Processes of the previous Unix user may still be running,
+        // and could replace an entry with a link that leads outside `top`.
         let flags = OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC;
         let resolve = ResolveFlags::BENEATH | ResolveFlags::NO_SYMLINKS | ResolveFlags::NO_XDEV;
         let entry = match openat2(&directory, &path, flags, Mode::empty(), resolve) {

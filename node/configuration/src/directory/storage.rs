@@ -31,8 +31,8 @@ const STAGED_LEVELS: usize = 2;
 #[derive(Clone, Default, Serialize, Deserialize)]
 pub(super) struct Manifest {
     pub(super) id: String,
-    /// The stack that owns `apply/`. A new stack has no id at plan time, so `stack.id` is 0 until
-    /// the upload is installed in `apply/`.
+    /// The stack that these files belong to. A new stack has no id at plan time, so `stack.id` is 0
+    /// until the files are moved to `apply/`.
     pub(super) stack: StackKey,
     pub(super) root: PathBuf,
     /// The digest of each file's content and executable permission.
@@ -219,7 +219,8 @@ fn copy_all(from: &Path, to: &Path, entries: &tree::Tree, sandbox: &Sandbox) -> 
     entries.try_for_each(|(path, entry)| tree::copy(&from.join(path), to, path, entry, sandbox))
 }
 
-/// Creates a file that the users of namespaces can neither read nor lock.
+/// Creates a file with mode 0600, so that the per-namespace Unix users can neither read nor lock
+/// the file.
 fn create_private(path: &Path) -> io::Result<File> {
     let mut options = File::options();
     options.write(true).create(true).truncate(true);

@@ -9,8 +9,9 @@ use std::time::SystemTime;
 
 use anneal_provider::Sandbox;
 
-/// Name under which a file is written before being renamed into place. The temporary file lives in
-/// the tree's top directory, because a namespace's Unix user cannot write outside the tree.
+/// Name under which a file is written before being renamed into place. The temporary file is
+/// created inside the tree, at the top level. A namespace's Unix user cannot write anywhere outside
+/// the tree.
 const TEMPORARY: &str = ".anneal-partial";
 
 /// A directory, symbolic link or file, with the metadata that is compared to detect a change.
@@ -28,7 +29,8 @@ pub(super) enum Entry {
 /// The entries of a tree, by their paths from the top. Parents sort before their children.
 pub(super) type Tree = BTreeMap<PathBuf, Entry>;
 
-/// Lists a tree, except sockets, pipes and devices. Running actions may delete entries meanwhile.
+/// Lists a directory recursively, except sockets, pipes and devices. Skips entries that disappear
+/// during the scan, because running actions may delete files.
 pub(super) fn scan(top: &Path) -> io::Result<Tree> {
     let mut tree = Tree::new();
     let mut pending = vec![PathBuf::new()];

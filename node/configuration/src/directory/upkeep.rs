@@ -67,12 +67,13 @@ impl WorkingDirectories {
 
     /// Changes the owner of every working directory to its namespace's current Unix user.
     ///
-    /// When that user changes, plans and actions fix the owner themselves. Drift checks do not, so
-    /// they rely on this method.
+    /// Plans and actions update the ownership themselves before using a directory. Drift checks do
+    /// not, so they rely on this method.
     ///
     /// # Errors
     ///
-    /// Returns an error after all directories have been tried.
+    /// If a directory cannot be updated, continues with the others and then returns the first
+    /// error.
     pub fn assign_all(&self, stacks: &StoredStacks) -> io::Result<()> {
         let mut result = Ok(());
         for namespace in stacks.namespaces_with_policy() {
@@ -125,13 +126,16 @@ impl Cleanup {
         self.candidates.is_empty()
     }
 
-    /// Removes the obsolete files. `stacks` must include all changes that were committed before the
-    /// scan. A deleted stack's files are removed only if `was_destroyed` returns `true` for its id.
-    /// Returns whether a running plan has postponed a removal.
+    /// Removes the obsolete files. Returns `true` if a directory was skipped because a plan is
+    /// using it.
+    ///
+    /// `stacks` must include all changes that were committed before the directories were listed. A
+    /// deleted stack's files are removed only if `was_destroyed` returns `true` for its id.
     ///
     /// # Errors
     ///
-    /// Returns the first error, after all directories have been tried.
+    /// If a directory cannot be cleaned up, continues with the others and then returns the first
+    /// error.
     pub fn run(self, stacks: &StoredStacks, was_destroyed: WasDestroyed<'_>) -> io::Result<bool> {
         let results = self.candidates.iter().map(|candidate| {
             candidate.resolve_staged(stacks)?;
@@ -197,8 +201,8 @@ impl Candidate {
             for name in [PLAN, DESTROYED, LOCK] {
                 tree::remove(&storage.path(name))?;
             }
-            // Ignore the error: the directory is kept if it contains other files, or a plan has
-            // just started.
+            // Fails harmlessly if the directory is not empty, for example because a new plan has
+            // just started to use it.
             let _ = fs::remove_dir(&storage.0);
         }
         Ok(false)

@@ -111,7 +111,7 @@ pub(super) struct Evaluation<'a> {
     pub(super) settings: &'a LateSettings,
     pub(super) policy: &'a Policy,
     pub(super) sandbox: &'a Sandbox,
-    /// The values of the apply's ephemeral variables that this process still has in memory.
+    /// The values of the ephemeral variables. They are kept only in memory, so some may be missing.
     pub(super) variables: InputValues,
 }
 
@@ -211,8 +211,8 @@ impl Evaluation<'_> {
 
 /// Returns the value that expressions see for each managed resource instance.
 ///
-/// An instance that is no longer declared is left out. The exception is a block that was removed
-/// entirely, as in a destroy: its instances stay visible.
+/// If a `resource` block still declares instances, only those instances are included. If the block
+/// declares none, as in a destroy, all of its stored instances are included.
 fn objects(
     stored: &Stored<'_>,
     providers: &dyn Providers,

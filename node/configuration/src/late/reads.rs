@@ -18,8 +18,8 @@ use anneal_policy::Policy;
 
 use crate::namespace;
 
-/// How long the result of a data source is reused. The shortest common tokens, those of EKS, are
-/// valid for 15 minutes.
+/// How long the result of a data source is cached. A result may be an access token, so this must be
+/// less than the lifetime of common tokens. EKS tokens expire soonest, after 15 minutes.
 pub(super) const DATA_LIFETIME: Duration = Duration::from_secs(2 * 60);
 
 /// Maximum number of old provider plugins that keep running after they are replaced. Provider calls
@@ -55,8 +55,9 @@ impl Reads {
         owners.into_iter().for_each(|owner| self.retire(owner));
     }
 
-    /// Renews the ephemeral resources that are due. If a renewal fails, the next evaluation opens
-    /// them again, unless a resource has already used their values (`is_pinned`).
+    /// Renews the ephemeral resources that are about to expire. If a renewal fails, evicts the
+    /// cached results, so that the next evaluation fetches new values. Ephemeral values marked
+    /// `is_pinned` are kept, because they must not change during the apply.
     pub(super) fn renew(&mut self) {
         let mut owners: Vec<_> = self
             .results

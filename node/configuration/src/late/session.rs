@@ -13,7 +13,8 @@ use super::reads::{DATA_LIFETIME, Reads};
 const FAILURE_LIFETIME: Duration = Duration::from_secs(2);
 
 /// Minimum interval between credential renewals triggered by failed provider calls. Most failures
-/// are not caused by expired credentials, and each new token starts a plugin process.
+/// are not caused by expired credentials. Renewal is also costly, because new credentials require a
+/// new plugin process.
 const RENEWAL_INTERVAL: Duration = Duration::from_secs(60);
 
 #[derive(Default)]
@@ -22,8 +23,8 @@ pub(super) struct Session {
     /// to contain the apply's id.
     pub(super) is_committed: bool,
     reads: Reads,
-    /// Cache of each provider's evaluated arguments, with the time at which the entry expires. The
-    /// key is `LateInputRequest::provider`, which describes the arguments to evaluate.
+    /// Cache of each provider's evaluated arguments, with the expiry time. Keyed by the serialized
+    /// description of the arguments (`LateInputRequest::provider`).
     providers: BTreeMap<String, (Outcome, Instant)>,
     used: Option<Instant>,
     renewed: Option<Instant>,
@@ -32,8 +33,8 @@ pub(super) struct Session {
 }
 
 impl Session {
-    /// Records the namespace's current secrets. If they have changed, discards the cached
-    /// credentials, which may derive from the old secrets.
+    /// Records the namespace's current secrets. A change discards the cached credentials, because
+    /// they may have been computed from the old secrets.
     pub(super) fn use_secrets(&mut self, secrets: &BTreeMap<String, String>) {
         if self.secrets != *secrets {
             self.secrets.clone_from(secrets);
@@ -42,8 +43,8 @@ impl Session {
         }
     }
 
-    /// Calls `evaluate` to compute a resource's unstored arguments, such as write-only values, from
-    /// the session's cached reads. Resets the session's idle time.
+    /// Evaluates a resource's call-time arguments, such as write-only values, and resets the idle
+    /// timer. `evaluate` receives the cached results of data sources and ephemeral resources.
     pub(super) fn resource(&mut self, evaluate: impl FnOnce(&mut Reads) -> Outcome) -> Outcome {
         let outcome = evaluate(&mut self.reads);
         self.used = Some(Instant::now());

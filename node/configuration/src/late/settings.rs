@@ -16,8 +16,8 @@ use serde_json::Value as Json;
 /// is persisted.**
 #[derive(Deserialize, Serialize)]
 pub(crate) struct LateSettings {
-    /// A random id for the apply. An apply that defers blocks needs several plans, which all share
-    /// this id.
+    /// A random id for the apply. If some blocks cannot be planned yet, the apply runs in several
+    /// rounds, and the plans of all rounds share this id.
     pub(crate) apply: String,
     /// Whether the plan deferred some blocks, so that another plan will continue the same apply.
     pub(crate) continues: bool,
@@ -39,8 +39,9 @@ pub(crate) struct LateSettings {
     pub(crate) modules: BTreeMap<String, (String, String)>,
     /// The plugin that the plan selected for each provider, keyed by provider address.
     pub(crate) programs: BTreeMap<String, Json>,
-    /// The typed JSON of each `terraform_remote_state`, by its address. Only a plan may read the
-    /// outputs of other stacks, with the permissions of its submitter.
+    /// The result of each `terraform_remote_state` data source, by address, as JSON with type
+    /// information. Saved because the read cannot be repeated later: other stacks' outputs may only
+    /// be read at plan time, with the submitter's permissions.
     pub(crate) remote_states: BTreeMap<String, String>,
 }
 
@@ -49,8 +50,10 @@ impl LateSettings {
         serde_json::from_str(parameters.get(LATE_KEY)?.value.as_str()?).ok()
     }
 
-    /// Stores the settings in `parameters` as a single JSON string. If they were stored as an
-    /// object, each of its strings would be treated as a secret and masked in messages.
+    /// Adds the settings to `parameters` as a hidden parameter.
+    ///
+    /// The value is a single JSON-encoded string instead of an object. Every string inside a hidden
+    /// object would count as a secret and be masked in messages.
     pub(crate) fn store(&self, parameters: &mut ParameterValues) {
         let parameter = ParameterValue {
             value: serde_json::json!(self).to_string().into(),
@@ -74,12 +77,12 @@ impl LateSettings {
     }
 }
 
-/// Returns whether the new revision needs `LateSettings`, that is, whether any argument is
+/// Returns whether the new revision needs `LateSettings`, that is, whether any argument must be
 /// evaluated just before a provider call.
 ///
-/// Checks the new declaration, and the provider configurations with which existing objects were
-/// applied. If `retains` is set, some old definitions are kept, so the old declaration is checked
-/// too.
+/// `new` and `old` are the parameters of the new and the current revision. The provider
+/// configurations in `old` always count, because existing objects still use them. The rest of `old`
+/// counts only if the plan keeps some old resource definitions (`retains`).
 pub(crate) fn is_needed(new: &ParameterValues, old: &ParameterValues, retains: bool) -> bool {
     new.contains_key(LATE_KEY)
         || (retains && old.contains_key(LATE_KEY))

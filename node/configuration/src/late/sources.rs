@@ -1,4 +1,5 @@
-//! Loads a configuration from the sources and the variables that its stack stores.
+//! Reloads a Terraform configuration from the source files and variable values saved with the
+//! stack.
 
 use anneal_definition::{Files, ParameterValues};
 use anneal_hcl_config::{InputSource, ModuleLoader, ModuleLocation, ModuleRequest, select_files};
@@ -31,8 +32,9 @@ impl ModuleLoader for StoredLoader<'_> {
         Ok(sources.collect())
     }
 
-    /// Returns the namespace secret that sets `variable`, but only if the variable also came from a
-    /// secret at plan time. A secret added after the plan must not override the variable's default.
+    /// Returns the value of `variable` from the namespace's secrets. Returns `None` if the plan did
+    /// not use a secret for this variable: a secret added later must not override the variable's
+    /// default.
     fn secret(&self, variable: &str) -> Option<&str> {
         let was_planned = self.settings.secret_variables.contains(variable);
         namespace::secret(self.sandbox, variable).filter(|_| was_planned)

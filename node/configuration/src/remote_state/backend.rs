@@ -12,7 +12,7 @@ use anneal_hcl_value::Value;
 const DEFAULT_WORKSPACE: &str = "default";
 const DEFAULT_FILE: &str = "terraform.tfstate";
 
-/// Prefix of the identity of a state file in the `local` backend, which has the form `local:PATH`.
+/// A state file in the `local` backend is identified by this prefix followed by the file's path.
 pub(super) const LOCAL_PREFIX: &str = "local:";
 
 /// The location of a Terraform state: a backend type, its settings and a workspace.
@@ -101,8 +101,9 @@ impl<'a> Backend<'a> {
         path.ancestors().nth(depth).map(normalized)
     }
 
-    /// Identifies a state in a bucket by the full object key, including any workspace prefix.
-    /// `terraform_remote_state` blocks often specify that full key instead of setting `workspace`.
+    /// Builds the identity of a state file in an object store such as S3. Uses the full object key,
+    /// including any workspace prefix, because `terraform_remote_state` blocks often specify that
+    /// key instead of setting `workspace`.
     fn bucket_object(&self) -> Result<String, String> {
         let is_default = self.workspace == DEFAULT_WORKSPACE;
         let (prefix, key) = match self.kind {

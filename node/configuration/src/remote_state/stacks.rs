@@ -22,8 +22,7 @@ use super::usage::Usage;
 use super::with_outputs;
 use crate::load;
 
-/// The `backend` value with which a `terraform_remote_state` block refers to an Anneal stack by
-/// name.
+/// With `backend = "anneal"`, a `terraform_remote_state` block selects an Anneal stack by name.
 const ANNEAL: &str = "anneal";
 
 const NAME_THE_STACK: &str =
@@ -112,9 +111,9 @@ impl<'a> SourceStacks<'a> {
             return Ok(format!("{namespace}/{}", backend.required("stack")?));
         }
         let location = &self.configuration.location;
-        // A `local` backend is identified by a path based on the configuration's `location`. A path
-        // built from `path.cwd` or `abspath` starts with the member's working directory instead, so
-        // swap that prefix for `location`.
+        // A `local` state file is identified by its original path, based on `location`. But
+        // `path.cwd` and `abspath` return paths inside this member's copy of the configuration. Map
+        // such a path back: `{self.root}/a.tfstate` becomes `{location}/a.tfstate`.
         let absolute = backend
             .local_path()
             .ok()
@@ -128,9 +127,9 @@ impl<'a> SourceStacks<'a> {
         }
     }
 
-    /// Finds the stack that `reference` names, and reads its outputs. A destroy falls back on the
-    /// outputs recorded earlier, so that a stack can still be destroyed after the stack that it
-    /// reads is gone.
+    /// Finds the stack that `reference` names, and reads its outputs. If that fails during a
+    /// destroy, uses the outputs saved earlier. Deleting the source stack thus does not prevent
+    /// destroying this stack.
     fn find(&self, backend: &Backend<'_>, reference: &str) -> Result<Option<SourceStack>, String> {
         let selector = match backend.kind {
             ANNEAL => SourceSelector::Reference(reference),
@@ -238,12 +237,12 @@ impl<'a> SourceStacks<'a> {
         digest.as_bytes().to_vec()
     }
 
-    /// Saves this stack's backend identity, and the outputs that it read from other stacks, in the
-    /// new revision's parameter `values`. If either has changed, returns a note for the user, and
+    /// Saves this stack's backend identity, and the outputs read from other stacks, in the new
+    /// revision's parameters (`values`). If either has changed, returns a note for the user, and
     /// the plan counts as having changes.
     ///
-    /// Set `retains` if the plan keeps some stored definitions. The previously saved outputs are
-    /// then kept too, for those definitions to use.
+    /// Set `retains` if some resources keep their old definitions. Those definitions may use
+    /// previously saved outputs, so those outputs are kept too.
     pub(crate) fn store(&self, values: &mut ParameterValues, retains: bool) -> Option<String> {
         let stored = self.request.stack.into_iter().flat_map(|it| &it.parameters);
         let stored = stored.filter(|(name, _)| is_record(name) || *name == BACKEND);

@@ -69,9 +69,9 @@ impl Run<'_> {
         } = *session;
         let mut options = self.compile_options(session, plan, record);
         let mut compilation = self.declare(session, plan, &options)?;
-        // Unstored arguments, such as ephemeral values, are evaluated again during the apply. If
-        // the configuration reads files, those arguments may need them, so pin the stack to this
-        // host.
+        // Some arguments, such as ephemeral values, are evaluated again during the apply. That
+        // evaluation may read the same files as the plan did, so pin the stack to the host that has
+        // the files.
         if options.host.is_none()
             && self.directory.copies().is_some()
             && !self.configuration.destroy

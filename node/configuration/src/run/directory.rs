@@ -12,8 +12,9 @@ impl Run<'_> {
         self.configuration.destroy && self.directory.lost_on().is_none()
     }
 
-    /// Stages the files that the apply needs, if the stack is pinned to this host. Records the host
-    /// and the upload id in the new declaration, so that actions can install the files.
+    /// If the stack is pinned to this host, copies the files that the apply needs to `staged/`.
+    /// Records the host and the upload id in the new revision, so that its actions can find the
+    /// files.
     pub(super) fn stage_directory(&self, changes: Option<&mut Changes>) -> Result<(), SubmitError> {
         if self.configuration.destroy && self.configuration.targets.is_empty() {
             self.directory.mark_destroyed()?;

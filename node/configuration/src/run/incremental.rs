@@ -1,11 +1,11 @@
 //! Decides which parts of child modules an incremental plan can skip.
 //!
-//! The skippable part of a module is its *interior*: the blocks that nothing else depends on. An
-//! interior becomes skippable when a plan evaluates all of its instances without calling a
+//! Only a module's *interior* can be skipped: the blocks that nothing outside the interior depends
+//! on. An interior is cached once a plan has evaluated all of its instances without calling a
 //! provider.
 //!
-//! The interior stays skippable until its digest or its stored rows change. This module compares
-//! the digests, and the planner watches the rows.
+//! Later plans skip a cached interior until its digest or its stored state changes. This module
+//! compares the digests, and the planner watches the stored state.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -26,9 +26,8 @@ use crate::data_sources::Results;
 use crate::record::{Record, add};
 use crate::stored::managed_address;
 
-/// Cached data that lets a later plan skip a module's interior: the blocks that nothing else
-/// depends on. If `digest` and `environment` still match, the plan uses `contents` instead of
-/// evaluating those blocks.
+/// Cache entry for the skippable blocks of a module instance. While `digest` and `environment` are
+/// unchanged, a plan uses `contents` instead of evaluating those blocks.
 struct Summary {
     address: ModuleInstance,
     digest: [u8; 32],
@@ -36,8 +35,8 @@ struct Summary {
     contents: Arc<Contents>,
 }
 
-/// The blocks and providers in a module's interior, the part that an incremental plan can skip.
-/// Separate from `Summary`, so that similar instances of the module can share this data.
+/// The skippable blocks of a module, and the providers that they use. Separate from `Summary`, so
+/// that similar instances of the module can share this data.
 struct Contents {
     /// Digest of the blocks in the skippable part of the module, and of the dependencies between
     /// them.
@@ -53,10 +52,10 @@ struct Contents {
 #[derive(Default)]
 pub(super) struct Progress {
     pub(super) data_sources: Results,
-    /// The module shapes (`Contents::shape`) for which an instance is already being planned.
+    /// The `Contents::shape` digests of the unchanged modules that were added back to the plan.
     ///
-    /// An unchanged module must still be planned if its dependencies affect the order of deletions.
-    /// Instances with the same shape have the same dependencies, so one of them is enough.
+    /// Ordering deletions can require an unchanged module's dependency graph. Module instances with
+    /// equal digests have the same graph, so only the first is added back.
     represented: BTreeSet<[u8; 32]>,
 }
 
@@ -107,11 +106,11 @@ impl<'a> Run<'a> {
         }
     }
 
-    /// Checks that skipping modules did not affect the plan, and returns the modules that this plan
-    /// evaluated and found unchanged.
+    /// Checks that an incremental plan is as good as a full plan. On success, returns the modules
+    /// that were evaluated and found unchanged.
     ///
-    /// If a full plan could give a different result, returns a `Retry`. The next attempt reuses the
-    /// data source results in `reads`.
+    /// Otherwise returns a `Retry` that lists the skipped modules to include next time. The `Retry`
+    /// also carries the data source results in `reads`, for reuse.
     pub(super) fn check_interiors(
         &self,
         session: &Session<'_>,
@@ -138,9 +137,10 @@ impl<'a> Run<'a> {
         let (unchanged, mut needed): (Vec<_>, Vec<_>) =
             self.omitted_modules().partition(is_unchanged);
 
-        // A skipped module must be planned after all if its dependencies affect the order of
-        // deletions. The order is computed per block, not per instance. Module instances with the
-        // same `shape` have the same blocks and dependencies, so plan only one of them.
+        // Ordering deletions can require the dependency graph of an unchanged module, so add such
+        // modules to `needed`. Deletions are ordered per block, and module instances with equal
+        // `shape` digests have the same block graph. A single instance per digest is therefore
+        // enough.
         let earlier = self.progress().map(|it| it.represented.clone());
         let mut represented = earlier.unwrap_or_default();
         let ordered = changes.filter(|_| !unchanged.is_empty());
@@ -164,11 +164,11 @@ impl<'a> Run<'a> {
         Ok(current.map_or_else(Vec::new, |it| summarize(plan, it, &session.programs)))
     }
 
-    /// Returns whether the plan evaluated a block that incremental planning meant to skip.
+    /// Returns whether the plan evaluated a block that should have been skipped.
     ///
-    /// The stored objects of such a block were not loaded, so its values may be wrong, and may have
-    /// selected the wrong provider instance. The next attempt must therefore not reuse this plan's
-    /// data source results.
+    /// The state of such a block was not loaded, so the block may have evaluated to wrong values. A
+    /// data source may then have been read through the wrong provider instance. The next attempt
+    /// must therefore not reuse this plan's data source results.
     fn plans_omitted_block(&self, plan: &Plan) -> bool {
         let omitted = self.omitted_modules();
         let omitted: BTreeMap<_, _> = omitted.map(|(_, it)| (&it.address, &it.contents)).collect();
@@ -203,9 +203,9 @@ impl<'a> Run<'a> {
     }
 }
 
-/// Returns whether this plan is simple enough to skip unchanged parts of child modules. The plan
-/// must have no moves, imports, deferred blocks or arguments evaluated at call time. Any of these
-/// could involve a skipped instance.
+/// Returns whether this plan is simple enough to be computed incrementally. Moves, imports,
+/// deferred blocks and late inputs (such as ephemeral values) all require a full plan, because they
+/// may refer to resources in skipped modules.
 fn is_regular(plan: &Plan, changes: &Changes) -> bool {
     let mut all = plan.resources.iter().chain(&plan.drift);
     all.all(|it| it.previous_address.is_none() && it.import_id.is_none())
@@ -215,8 +215,8 @@ fn is_regular(plan: &Plan, changes: &Changes) -> bool {
         && (changes.compiled.iter()).all(|it| !it.parameters.contains_key(LATE_KEY))
 }
 
-/// Returns the blocks that the stack's stored outputs reference, grouped by module prefix. They are
-/// needed to compute the outputs' previous values.
+/// Returns the blocks used by the current revision's outputs, grouped by module prefix. The plan
+/// needs these blocks to compute the outputs' previous values.
 fn read_by_outputs(stack: &StoredStack) -> BTreeMap<String, BTreeSet<String>> {
     let mut blocks = BTreeMap::<_, BTreeSet<_>>::new();
     let bodies = stack.outputs.iter();

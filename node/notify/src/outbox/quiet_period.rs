@@ -12,7 +12,8 @@ use crate::occurrence::Occurrence;
 
 const FIRST_PERIOD_MS: u64 = 60_000;
 const MAX_PERIOD_MS: u64 = 15 * 60_000;
-/// Number of resource names and of reasons in a notification, which must fit a chat message.
+/// A notification lists at most this many resource names and this many reasons, to fit in a chat
+/// message.
 const MAX_EXAMPLES: usize = 5;
 const MAX_EXAMPLE_BYTES: usize = 200;
 
@@ -45,8 +46,8 @@ pub(super) fn add(period: &mut StoredQuietPeriod, occurrence: &Occurrence) {
             .position(|summary| summary.event() == event)
     };
     let has = |event| position(event).is_some() || period.notified.contains(&(event as i32));
-    // Skip a "stuck" event if this quiet period already reports a failure or an action that awaits
-    // approval. That report already explains why the stack is stuck.
+    // Skip a "stuck" event if a failure or approval notification has already been sent or queued in
+    // this period. That notification explains why the stack is stuck.
     if occurrence.reason == Message::Stuck.code()
         && (has(WebhookEvent::Failed) || has(WebhookEvent::Held))
     {
@@ -72,14 +73,15 @@ pub(super) fn add(period: &mut StoredQuietPeriod, occurrence: &Occurrence) {
     period.deferred.push(summary);
 }
 
-/// Takes the event summaries that this quiet period has held back, if they are now due to be sent.
+/// Removes and returns the delayed notifications if they are due. They are due when the quiet
+/// period ends, or when a new type of event occurs.
 pub(super) fn release(period: &mut StoredQuietPeriod, now_ms: u64) -> Vec<StoredNotification> {
     let mut is_due = false;
     for summary in &period.deferred {
         if !period.notified.contains(&summary.event) {
-            // The first event of each type in a quiet period is sent at once. A `Converged` event
-            // that follows a new problem reports a recovery, and must be sent at once too. Forget
-            // any earlier `Converged`, so that the next is not delayed as a repeat.
+            // Only repeats are delayed, so send this new type of event immediately. Also remove
+            // `Converged` from `notified`: the recovery from a new problem must not be delayed as a
+            // repeat.
             period
                 .notified
                 .retain(|event| *event != WebhookEvent::Converged as i32);

@@ -17,17 +17,16 @@ use super::{
 };
 use crate::submit::{StackReader as _, SubmitError};
 
-/// Maximum number of instances and resources that a plan may explicitly order or skip. The whole
-/// list is processed in a single log entry and stored in the stack's database row, so its size must
-/// be bounded.
+/// Maximum number of items in the `order` and `skip` lists of a plan's actions. The lists must fit
+/// in a single log entry and in the stack's database row.
 const MAX_ORDERED_ACTIONS: usize = 10_000;
 
 /// Maximum number of dependencies between the steps of a plan. The dependencies take space both in
 /// the log entry and in the stack's database row.
 const MAX_STEP_DEPENDENCIES: usize = 200_000;
 
-/// Returns the planned actions that the state machine must be given explicitly, because the changed
-/// definitions in `difference` would not trigger or authorize them.
+/// Lists the actions that the state machine cannot infer from the changed definitions in
+/// `difference`, such as a forced replacement or an approved deletion.
 ///
 /// # Errors
 ///
@@ -61,9 +60,10 @@ pub(super) fn planned_actions(
                 actions.destroy.push(id)
             }
             InstanceAction::Replace { is_forced: true } => actions.taint.push(id),
-            // Do not force a create-before-destroy replacement. Instead, request an update and
-            // approve the deletion, so that the provider itself asks for the replacement. This
-            // keeps the old object usable if the create fails and the change is reverted.
+            // Submit a create-before-destroy replacement as an update, with permission to delete
+            // the old object. The provider will respond that the update requires a replacement.
+            // Unlike a forced replacement, this leaves the old object usable if the create fails
+            // and the user reverts the change.
             InstanceAction::Replace { .. } if creates_first => {
                 actions.destroy.push(id);
                 actions.update.push(id);
@@ -86,9 +86,9 @@ pub(super) fn planned_actions(
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
     };
     actions.restore = restored(replica, stack, plan, is_declared);
-    // An instance's deletion may be cancelled because its resource is declared again. If the new
-    // definition equals the last applied definition, no update would start automatically. Request
-    // the planned update explicitly.
+    // A new definition normally triggers an update by itself. The exception is a restored instance
+    // (its resource was removed, then declared again), whose new definition may equal the last
+    // applied definition. If the plan updates such an instance, request the update explicitly.
     let restored_updates = actions.restore.iter().filter(|id| redefined.contains(id));
     actions.update.extend(restored_updates);
     actions.skip = skipped(replica, stack, plan);
@@ -126,8 +126,9 @@ fn restored(
 /// Returns the instances that must not be updated because a partial plan, such as a targeted plan,
 /// leaves them out.
 ///
-/// These instances reference values that this or an earlier partial plan may change. The state
-/// machine would otherwise update them automatically.
+/// The state machine normally updates an instance whenever a dependency's values change. The result
+/// therefore lists the excluded dependents of the planned instances, and the instances that an
+/// earlier partial plan skipped and that are still excluded.
 fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> Vec<InstanceId> {
     if plan.retained.is_empty() {
         return Vec::new();

@@ -68,9 +68,9 @@ struct Collector<'a> {
 }
 
 impl<'a> Collector<'a> {
-    /// Creates an empty `Block` for each block of `graph`, and assigns the stored instances to
-    /// these blocks. A resource outside `graph` gets an extra block without actions, so that
-    /// dependency chains through that resource are preserved.
+    /// Groups the stored instances by the block of `graph` that they belong to. A resource that is
+    /// not in `graph` gets a placeholder block, so that dependency chains through that resource are
+    /// preserved.
     fn new(graph: &'a BlockGraph, stack: &StoredStack) -> Self {
         let blocks = graph.dependencies.iter().map(|dependencies| Block {
             dependencies: dependencies.clone(),
@@ -95,8 +95,8 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Adds the dependencies of `stored` to its block. Also adds a deletion to the block if the
-    /// instance is deposed or `is_deleted` is set.
+    /// Records the dependencies of `stored` in its block. If the instance is deposed or
+    /// `is_deleted` is set, also records that the instance must be deleted.
     fn add_stored(&mut self, state: &StateMachine, stored: &StoredInstance, is_deleted: bool) {
         let Some(instance) = state.instance(InstanceId(stored.id)) else {
             return;

@@ -25,8 +25,7 @@ const MAX_BYTES: usize = 128 << 20;
 const ENTRY_BYTES: usize = 512;
 const BLOCK_BYTES: usize = 128;
 
-/// Marks a resource as belonging to a child module, when this text directly follows the parent
-/// module's prefix in the resource's name.
+/// Prefix of a resource name segment that denotes a child module, as in `module.a[0]/`.
 const CHILD: &str = "module.";
 
 /// Remembers each stack's Terraform module instances that had no changes, so that later plans can
@@ -38,8 +37,8 @@ pub(crate) struct ModuleCache {
     pub(super) mode: IncrementalPlans,
 }
 
-/// The module instances of a stack in which earlier plans found no changes. Keyed by name prefix,
-/// such as `module.a[0]/`.
+/// A stack's unchanged module instances, as found by earlier plans. Keyed by name prefix, such as
+/// `module.a[0]/`.
 #[derive(Clone)]
 pub(super) struct CachedModules {
     stack: StackId,
@@ -52,8 +51,8 @@ pub(super) struct CachedModules {
 
 struct Entry {
     module: UnchangedModule,
-    /// The sorted ids of the resource instances in this module. Deletions are detected by id,
-    /// because a deleted instance no longer has a name to match.
+    /// The sorted ids of the resource instances in this module. Used to invalidate the entry when
+    /// an instance is deleted, because the instance's name can no longer be looked up by then.
     ids: Vec<u64>,
     /// Whether this cache entry covers every resource of the module instance, not counting child
     /// modules. If false, only some blocks can be skipped.
@@ -66,8 +65,8 @@ impl ModuleCache {
         Self { stacks, mode }
     }
 
-    /// Returns the cache entries of `stack` that are still valid. Any write to a module's stored
-    /// state invalidates its entry. Call this before reading the stack for the plan.
+    /// Returns the cached modules of `stack`, except those whose stored state has been written
+    /// since they were cached. Call this before reading the stack for the plan.
     pub(super) fn get(&self, replica: &Replica, stack: StackId) -> CachedModules {
         let mut current = replica.read_at(|state, index| CachedModules {
             stack,
@@ -122,8 +121,9 @@ impl CachedModules {
         self.entries.clear();
     }
 
-    /// Lets a scan in name order skip cached resources. If `name` belongs to a cached module,
-    /// returns a name `end` such that all resources from `name` through `end` can be skipped.
+    /// If the resource `name` is cached, returns the inclusive upper bound of a range of cached
+    /// names that starts at `name`. A caller that iterates over resources by name can jump past
+    /// that range.
     pub(super) fn omitted_through(&self, name: &Text) -> Option<Text> {
         let (prefix, block) = split_name(name);
         let entry = self.entries.get(prefix)?;

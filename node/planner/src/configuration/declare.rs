@@ -205,8 +205,8 @@ impl Declarer<'_> {
     }
 }
 
-/// Returns whether the provider secrets kept from earlier revisions can be dropped. They can once
-/// the stack has converged and no object uses them.
+/// Returns `true` if the stack has converged and no object uses a provider secret from an earlier
+/// revision. The old secrets can then be dropped.
 fn uses_only_declared_secrets(stack: &StoredStack) -> bool {
     let declared = stack.parameters.iter().filter(|(_, value)| !value.given);
     let declared: ParameterValues = declared

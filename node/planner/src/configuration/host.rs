@@ -12,11 +12,11 @@ pub struct PlanningHost {
     pub members: Vec<(u64, String)>,
 }
 
-/// Returns the host that must plan a stack, or `None` if that host is `own_host`.
+/// Chooses where to plan a stack. Returns `None` to plan locally.
 ///
-/// `pinned` is the host of the stack's working directory. That host is chosen as long as a cluster
-/// member is registered there, even if the member is down. Otherwise, a host with an engine is
-/// chosen, preferably `own_host`, because the plan may pin the stack to that host.
+/// The first choice is `pinned`, the machine with the stack's working directory, as long as a
+/// cluster member is registered there (even if the member is down). Next comes `own_host`, then any
+/// other machine. The chosen machine must have an engine, because the plan may pin the stack to it.
 pub(crate) fn planning_host(
     replica: &Replica,
     pinned: Option<&str>,

@@ -30,7 +30,7 @@ const MAX_ATTEMPTS: usize = 4;
 const MIN_OMITTED_INSTANCES: usize = 500;
 
 impl ConfigurationSources<'_> {
-    /// Plans a configuration. Blocks.
+    /// Plans a configuration. This call blocks the current thread.
     pub(crate) fn prepare(
         &self,
         received: &ReceivedSubmission,
@@ -123,7 +123,8 @@ impl ConfigurationSources<'_> {
         Ok((prepared.complete()?, stack.unwrap_or_default()))
     }
 
-    /// Returns whether the partially loaded `stack` contains all dependencies of its own instances.
+    /// Returns whether the partially loaded `stack` is self-contained: no loaded instance depends
+    /// on an instance that was left out.
     fn is_closed(&self, stack: &StoredStack) -> bool {
         let read: HashSet<u64> = stack.instances.iter().map(|it| it.id).collect();
         stack.instances.chunks(PAGE).all(|page| {
@@ -167,9 +168,9 @@ impl ConfigurationSources<'_> {
     }
 }
 
-/// Puts a difference into a form that can be compared for equality. Step numbers are arbitrary, so
-/// the steps are returned separately, each described by its actions and the actions that it waits
-/// for.
+/// Normalizes a `Difference` for comparison. Steps refer to each other by index, and equivalent
+/// plans may number them differently. The steps are therefore moved into a set of `(step,
+/// prerequisites)` pairs, in which each step is identified by its content.
 fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSet<String>)>) {
     let mut difference = difference.clone();
     let steps = match &mut difference.consent {

@@ -19,7 +19,8 @@ use crate::submit::{OutputReader, SubmitError};
 
 /// Plans and compiles Terraform configurations.
 pub trait ConfigurationPlanner: Send + Sync {
-    /// Plans a configuration against the stored stack. Blocks, and changes no managed object.
+    /// Plans a configuration against the stored stack, without changing any managed object. This
+    /// call blocks the current thread.
     ///
     /// # Errors
     ///
@@ -110,8 +111,7 @@ pub enum Attempt<T> {
 }
 
 impl<T> Attempt<T> {
-    /// Unwraps the result of a planning attempt that skipped no modules, and therefore cannot need
-    /// a retry.
+    /// Unwraps the result of a full plan. Only an incremental plan can be `Incomplete`.
     ///
     /// # Errors
     ///
@@ -127,7 +127,7 @@ impl<T> Attempt<T> {
 /// Returned when an incremental plan has skipped modules that it needs. The caller must plan again
 /// with those modules included.
 pub struct Retry {
-    /// The skipped modules that the next attempt must plan, identified by their name prefixes.
+    /// Name prefixes of the modules to include when planning again.
     pub needed: Vec<String>,
     pub progress: Box<dyn Any + Send + Sync>,
 }
@@ -136,8 +136,8 @@ pub struct Retry {
 #[derive(Clone, Copy)]
 pub enum Purpose<'a> {
     Preview,
-    /// The plan is to be applied. `record` is the [`ConfigurationPlan::record`] of the preview that
-    /// the user reviewed, and the new plan is committed only if it agrees with that record.
+    /// Recompute the plan, and commit the result if it matches the preview that the user reviewed.
+    /// `record` is that preview's [`ConfigurationPlan::record`].
     Apply {
         record: &'a [u8],
     },
@@ -215,7 +215,7 @@ pub struct ConfigurationPlan {
     /// Declared resources that keep their stored definitions, because the plan defers them or does
     /// not target them.
     pub retained: BTreeSet<String>,
-    /// The instances that have an action, have moved or have drifted.
+    /// The instances that the plan changes or renames, and those that have drifted.
     pub instances: Vec<PlannedInstance>,
     pub blocks: BlockGraph,
     /// The modules in which this plan found no changes. These are candidates for the next plan to

@@ -1,9 +1,11 @@
 //! Submissions of Terraform configurations.
 //!
-//! A [`ConfigurationPlanner`] plans the configuration against the stored stack (`stored`). The
-//! result becomes a difference (`declare`), and a list of actions on instances (`actions`) with
-//! their order (`blocks` and `order`). A stack with a working directory is planned on the host of
-//! that directory (`host`). Plans of large stacks omit unchanged modules (`incremental` and `cache`).
+//! The `stored` module loads the stack, and a [`ConfigurationPlanner`] plans the configuration
+//! against that stack. `declare` converts the plan to definition changes, and `actions` converts
+//! the plan to actions on instances. `blocks` and `order` determine the order of those actions.
+//!
+//! `host` chooses where to plan: a stack with a working directory is planned on the host of that
+//! directory. `incremental` and `cache` let plans of large stacks skip unchanged modules.
 
 mod actions;
 mod blocks;

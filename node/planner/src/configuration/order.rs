@@ -1,14 +1,16 @@
 //! Derives the order of a plan's actions from the dependencies that the stack had before the plan.
 //!
-//! The state machine creates and updates objects in the order of the new dependencies. The steps add
-//! these rules, for direct and indirect dependencies between blocks:
+//! The state machine already creates and updates objects in the order of the new dependencies. This
+//! module groups the actions of each `resource` block into *steps*, and orders the steps to enforce
+//! two more rules, for both direct and indirect dependencies:
 //!
 //! - An object is deleted before any action on its former dependencies.
 //! - With `create_first`, an object is instead deleted after the creates and updates of its former
 //!   dependencies, and after all actions on its former dependents.
 //!
-//! A deletion that no rule involves is left out. A replaced object then stays until the dependencies
-//! of its replacement are ready, and a removed object until its dependents are updated.
+//! If neither rule applies to a deletion, the deletion gets no step and runs at the default time. A
+//! replaced object is then deleted once the dependencies of its replacement are ready, and a
+//! removed object once its dependents are updated.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,10 +31,10 @@ pub(super) struct Block {
     /// The instances that are deleted without a replacement.
     pub(super) removed: Vec<InstanceId>,
     /// Instances that are deleted after their replacement is created (`create_first`).
-    /// `removed_last` holds the `create_first` instances that are deleted without a replacement.
     pub(super) replaced_last: Vec<InstanceId>,
+    /// Instances with `create_first` that are deleted without a replacement.
     pub(super) removed_last: Vec<InstanceId>,
-    /// Whether any stored resource of the block stays declared.
+    /// Whether at least one existing resource of the block is still in the new configuration.
     pub(super) is_kept: bool,
 }
 
@@ -42,7 +44,8 @@ impl Block {
     }
 }
 
-/// The steps that a block can have, in the order in which they appear in the plan.
+/// The kind of a step. A block has at most one step of each kind, and the plan lists steps in the
+/// order of these variants.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Phase {
     DeleteFirst,
@@ -55,30 +58,30 @@ enum Phase {
 /// dependents come before their dependencies.
 type StepKey = (Phase, usize);
 
-/// Summarizes how the plan affects a block's direct and indirect dependencies. Used to decide when
-/// the block's own deletions must run.
+/// Summarizes the planned changes to everything that a block depends on, directly or indirectly.
+/// Those changes may have to wait until the block's old objects are deleted.
 #[derive(Clone, Default)]
 struct Upstream {
-    /// Whether this block's deletions need an explicit ordering step. True if an action on a
-    /// dependency must wait for them, and the dependencies between instances would not enforce
-    /// that.
+    /// Whether this block's old objects must be deleted in an explicit `DeleteFirst` step. Without
+    /// that step, the state machine could update or delete a dependency while those objects still
+    /// exist.
     awaits_deletions: bool,
     has_replacement: bool,
     has_deletion: bool,
     has_late_deletion: bool,
-    /// The `Apply` steps of the block's nearest dependencies. If a dependency has no such step, its
-    /// own dependencies are used instead.
+    /// The first `Apply` step found along each chain of dependencies that starts at this block.
     applies: BTreeSet<StepKey>,
 }
 
-/// The steps that a block may have to wait for, collected from its direct and indirect dependents.
-/// If step A waits for step B, only A is listed.
+/// The steps of the blocks that depend on this block, directly or indirectly. Deletions run in
+/// reverse dependency order, so this block may have to wait for these steps.
+///
+/// Redundant entries are omitted: if step A runs after step B, waiting for A implies waiting for B.
 #[derive(Clone, Default)]
 struct Downstream {
     first_deletions: BTreeSet<StepKey>,
-    /// All steps of the block's dependents. Only a `create_first` deletion waits for all of them.
-    /// The set is therefore filled only if this block or a transitive dependency has such a
-    /// deletion.
+    /// The dependents' steps of every phase. Only a `DeleteLast` step needs this set, so the set is
+    /// not filled unless this block or a transitive dependency has such a step.
     all: BTreeSet<StepKey>,
 }
 
@@ -93,8 +96,8 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
         let dependencies = std::mem::take(&mut block.dependencies);
         let mut waits = std::mem::take(&mut downstream[rank]);
         for (phase, actions, after) in block_steps(block, &upstream[rank], &waits) {
-            // `waits` lists the steps that later blocks must wait for. Remove the entries that this
-            // step already waits for, because waiting for this step covers them.
+            // `waits` holds the prerequisites to pass on to the next blocks. Add this step, and
+            // drop this step's own prerequisites, which are now implied.
             match phase {
                 Phase::DeleteFirst => waits.first_deletions = [(phase, rank)].into(),
                 Phase::DeleteLast => waits.all.retain(|(_, other)| *other == rank),
@@ -114,7 +117,8 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
     number(steps)
 }
 
-/// Returns the nonempty steps of a block, each with the steps to wait for.
+/// Splits a block's actions into steps. Returns `(phase, actions, prerequisites)` for each nonempty
+/// step.
 fn block_steps(
     mut block: Block,
     upstream: &Upstream,
@@ -128,9 +132,9 @@ fn block_steps(
     if upstream.awaits_deletions {
         first.append(&mut block.removed);
     }
-    // Removed objects with `create_first` are normally deleted last. Here, however, a dependency is
-    // deleted before its replacement is created. These objects must be gone by then, so delete them
-    // first.
+    // A dependency is being replaced by delete-before-create, and its dependents must be deleted
+    // first. This overrides `create_first`, which would otherwise postpone these deletions to the
+    // end.
     if upstream.has_replacement {
         first.append(&mut block.removed_last);
     }
@@ -162,9 +166,10 @@ fn summarize_upstream(blocks: &[Block]) -> Vec<Upstream> {
         let mut own = Upstream::default();
         for dependency in &block.dependencies {
             let (direct, beyond) = (&blocks[*dependency], &all[*dependency]);
-            // Suppose that this block depends on B, and B used to depend on C. B stays declared,
-            // and C is being deleted. Once B settles, B no longer delays the deletion of C. An
-            // explicit step must therefore make C wait for this block's deletions.
+            // The last condition covers a chain A -> B -> C of old dependencies, where A is this
+            // block, B is kept and C is deleted. A's objects must be deleted before C. But C only
+            // waits for B, which can settle while A's objects still exist, so an explicit step is
+            // needed.
             own.awaits_deletions |= beyond.awaits_deletions
                 || !direct.applied.is_empty()
                 || (direct.is_kept && beyond.has_deletion);

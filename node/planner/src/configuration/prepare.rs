@@ -33,11 +33,11 @@ use crate::{
     },
 };
 
-/// Maximum age of a drift check, in check intervals, for a plan to rely on the check instead of
-/// refreshing objects.
+/// A plan skips refreshing objects if the last complete drift check started within this many check
+/// intervals.
 ///
-/// Age is measured from the start of a check. The latest complete check can therefore be two
-/// intervals old by the time the next check completes.
+/// A check can take up to an interval to finish. Its result then remains the latest for another
+/// interval, until the next check finishes.
 const FRESH_INTERVALS: u64 = 2;
 
 /// The member's services and state that are needed to plan a Terraform configuration.
@@ -143,8 +143,8 @@ impl ConfigurationSources<'_> {
         let (replica, header, base) = (self.replica, &job.received.header, job.base.clone());
         plan.summary.base_revision = stack.map_or(0, |stack| stack.revision);
         if plan.record.is_empty() {
-            // An apply is verified against `plan.record`. A plan without a record can only be
-            // displayed, so build no change.
+            // This is a display-only plan: without `plan.record`, an apply could not be verified.
+            // Return an empty `Difference` for a preview, and reject an apply.
             return match job.purpose {
                 Purpose::Preview => Ok(PreparedConfiguration {
                     plan,

@@ -63,8 +63,9 @@ pub(super) fn read(
     }
 }
 
-/// Reads the page of resources that follows the name `after`, and adds the names of the declared
-/// resources to `declared`. Returns the cursor for the next page, and the instances of this page.
+/// Reads a page of resources, starting after the name `after`. Returns the cursor for the next
+/// page, and the resources' instances. Also collects in `declared` the names of the resources that
+/// are in the current configuration.
 fn list_page(
     state: &StateMachine,
     current: &CurrentStack,
@@ -104,15 +105,15 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
         .into_iter()
         .chain(state.deposed(resource.id));
     let existing: Vec<_> = all.filter(|it| it.row.may_exist()).collect();
-    // If a replacement has not been created yet, the engine can go back to the instance that was
-    // being replaced. Find the newest instance for which that is possible.
+    // A replacement can be abandoned as long as the new object has not been created. Find the
+    // newest old instance that could then become the current instance again.
     let restorable = || {
         let mut existing = existing.iter();
         existing.rfind(|it| it.row.is_restorable() || it.row.is_restorable_by_plan())
     };
-    // In a delete-before-create replacement, the state machine keeps the old instance as the
-    // current instance during its deletion. Report that instance as deposed (replaced and awaiting
-    // deletion) anyway.
+    // Treat an instance as deposed (replaced and awaiting deletion) once a delete-before-create
+    // replacement has begun to delete it. This needs a separate check, because the state machine
+    // still lists such an instance as current.
     let is_replaced = |row: &InstanceRow| {
         row.delete_begun
             && row.drift == Some(ReportedDrift::Replaced)

@@ -92,8 +92,8 @@ fn parse_mount<'a>(line: &'a str, controllers: &str) -> Option<Mount<'a>> {
 
 /// Returns the path of `group` relative to the topmost visible cgroup.
 ///
-/// Inside a container, `group` may lie outside the visible hierarchy. In that case, the topmost
-/// visible cgroup is the one that the process belongs to.
+/// Returns an empty path if `group` is not under `topmost`. This happens inside a container, where
+/// the process's own cgroup is mounted as the root of the hierarchy.
 fn relative_path(group: &str, topmost: &str) -> PathBuf {
     let relative = Path::new(group)
         .strip_prefix(topmost)

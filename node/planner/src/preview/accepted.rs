@@ -8,9 +8,9 @@ use tokio::runtime::Handle;
 
 use super::planner::Planner;
 
-/// The HTTP resource type. Its provider plans from the object's attributes, so reading the object
-/// again can change the plan. Terraform providers instead plan from their private state, which is
-/// refreshed separately.
+/// The only resource type that is read again before a replacement is planned. Its plan depends on
+/// the object's attributes, which a read can change. Terraform types need no such read: they plan
+/// from their private state, which is refreshed separately.
 const HTTP_TYPE: &str = "Anneal::Http";
 
 impl Planner<'_> {

@@ -83,8 +83,8 @@ fn plan_dependents(
     }))
 }
 
-/// Predicts whether a resource will be replaced. Its dependencies may have changes in progress too,
-/// so those dependencies are planned first.
+/// Predicts whether a resource will be replaced. Plans the resource's dependencies first, because
+/// their pending changes can affect the result.
 struct CascadePlanner<'a> {
     planner: Planner<'a>,
     stack: StackId,
@@ -124,8 +124,8 @@ impl CascadePlanner<'_> {
 ///
 /// # Errors
 ///
-/// Fails if the state of a dependency is unknown. Planning would have to assume that its values
-/// change, which may be wrong.
+/// Fails if the state of a dependency is unknown. All of that dependency's values would be treated
+/// as changed, which could make the prediction wrong.
 fn unsettled_dependencies(
     state: &StateMachine,
     stack: StackId,

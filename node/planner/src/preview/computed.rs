@@ -1,5 +1,5 @@
-//! Plans resources whose provider configuration reads resources or data sources. See
-//! [`anneal_resource::computed`].
+//! Plans resources whose provider has computed settings, meaning settings that reference other
+//! resources or data sources. See [`anneal_resource::computed`].
 
 use anneal_definition::{KnownValue, PartlyEvaluated, provider::ProviderConfig};
 use anneal_provider::{Failure, Values, is_hosted};
@@ -17,8 +17,7 @@ use super::{
 /// Describes how a plan changes the non-secret provider settings of an existing object.
 #[derive(Clone, Copy, Default, PartialEq)]
 pub(super) struct ConfigChange {
-    /// Whether a provider setting that references other resources may get a new value. A new value
-    /// makes the engine update the object.
+    /// Whether a computed provider setting may change, in which case the engine updates the object.
     pub(super) may_differ: bool,
     /// Whether the object must be created at another location.
     pub(super) moves: bool,
@@ -96,9 +95,8 @@ impl Planner<'_> {
         }
     }
 
-    /// Predicts how an object's provider configuration changes when the resources that the
-    /// configuration references are updated. Compares the last applied configuration with the
-    /// planned configuration, as an engine will during apply.
+    /// Predicts how the plan changes the computed settings of an object's provider. Compares the
+    /// last applied settings with the planned settings, as an engine will during apply.
     pub(super) fn config_change(
         &self,
         definition: &Definition,
@@ -127,9 +125,9 @@ impl Planner<'_> {
         let stored = self.config_sources(Some(instance), None).public(&applied);
         let sources = self.config_sources(Some(instance), Some(&updated));
         let moves = sources.public(&applied).is_ok_and(|before| {
-            // The provider's expressions are unchanged, yet the location that they produce has
-            // become unknown. They must therefore refer to an object that is about to be created.
-            // Assume that the location changes.
+            // If the same expressions gave a known location before and give an unknown location
+            // now, they reference an object that the plan creates. Assume that the new object means
+            // a new location.
             let has_new_source = applied.computed() == declared.computed()
                 && before.is_location_known()
                 && !now.is_location_known();

@@ -16,9 +16,9 @@ use super::{planned_change::PlannedChange, planner::Planner};
 /// when its plan is applied.
 #[derive(Debug, Default)]
 pub(crate) struct PlanEffects {
-    /// The actions that applying the plan approves: deleting or replacing stateful instances, and
-    /// repairing drift. Resources that are removed from the template are not listed, because
-    /// removing a resource already authorizes its deletion.
+    /// The actions that the user approves by applying the plan: deleting or replacing stateful
+    /// instances, and repairing drift. Resources removed from the template are not listed, because
+    /// the removal already authorizes their deletion.
     pub(crate) approval: Approval,
     /// Instances that still await a deletion that an earlier plan approved. The new plan must renew
     /// that approval.
@@ -27,18 +27,18 @@ pub(crate) struct PlanEffects {
     pub(crate) renewed: Vec<InstanceId>,
     /// Instances to replace at the operator's request.
     pub(crate) replace: Vec<InstanceId>,
-    /// Drift found during planning that must be recorded before the change is committed. Covers
-    /// objects that need only a repair.
+    /// Drift to record before the change is committed, for objects that the plan repairs but does
+    /// not otherwise change.
     ///
-    /// Approvals expire when the stack converges. If this drift were recorded later, the stack
-    /// could converge first, and the repairs would lose their approvals.
+    /// The order matters because approvals expire when the stack converges. With the drift not yet
+    /// recorded, the stack could converge at once, and the repairs would lose their approvals.
     pub(crate) observed_before: Vec<ObserveItem>,
     /// Drift found during planning that must be recorded after the change is committed. Recording
     /// it earlier could start a repair that uses the old definition or drift policy.
     pub(crate) observed_after: Vec<ObserveItem>,
 }
 
-/// An instance that may have an object.
+/// An instance whose real-world object exists or may exist.
 struct ExistingInstance {
     id: InstanceId,
     is_stateful: bool,
@@ -52,9 +52,9 @@ struct ExistingInstance {
 }
 
 impl Planner<'_> {
-    /// Collects the approvals and drift observations to commit if the plan is applied. Also updates
-    /// each planned change with whether its object is stateful, and how many replaced instances are
-    /// deleted.
+    /// Collects the approvals and drift observations to commit if the plan is applied. Also fills
+    /// in two details of each planned change: whether the object is stateful, and the number of
+    /// replaced instances to delete.
     pub(super) fn collect_effects(&mut self) -> PlanEffects {
         let mut effects = PlanEffects::default();
         let mut planned = std::mem::take(&mut self.planned);

@@ -65,7 +65,7 @@ pub(super) fn describe(
     Ok(())
 }
 
-/// The resources that a submission sets and removes, and the stack that it applies to.
+/// A submission's target stack, and the resources to add, redefine or remove.
 pub(super) struct PreviewDetails {
     stack: Option<StackId>,
     set: Vec<SetResource>,
@@ -84,8 +84,8 @@ struct ResourceDeclaration {
     /// Whether the resource contains other resources. True for a nested template or group, unless
     /// its condition is false.
     nests: bool,
-    /// The action to report if the resource is a nested stack. The planner computes actions only
-    /// for the resources inside a nested stack.
+    /// The action to show if the resource is a nested stack. Heat clients expect an action for the
+    /// nested stack itself, but the planner only computes actions for the resources inside.
     action: &'static str,
 }
 
@@ -190,8 +190,8 @@ impl PreviewDetails {
                 body: stored.map(|stored| stored.body),
                 action: match self.remove.contains(&name) {
                     true => "delete",
-                    // A nested stack that remains is always shown as updated. The resources inside
-                    // are listed separately with their actual actions.
+                    // Show a nested stack as updated unless it is being deleted. The resources
+                    // inside are listed separately with their actual actions.
                     false => "update",
                 },
             };

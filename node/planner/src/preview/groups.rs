@@ -1,5 +1,7 @@
-//! Plans groups and nested templates whose members depend on a value that is known only after
-//! apply. An internal *resolver* resource computes that value, and the stack is then recompiled.
+//! Previews of resource groups and nested templates whose members are not known yet.
+//!
+//! For example, a group's `count` may be known only after apply. An internal *resolver* resource
+//! computes the value during the apply, and the stack is then recompiled.
 
 use anneal_definition::{
     Lookup as _, ParameterValues,
@@ -18,8 +20,8 @@ impl Planner<'_> {
     /// apply.
     ///
     /// `path` must have a *resolver*: a generated resource that evaluates properties such as
-    /// `count`. The result is true if the resolver's planned value is unknown, or differs from the
-    /// value used for compilation.
+    /// `count`. The members were compiled from the resolver's previous result, so they are unknown
+    /// if the plan may change that result.
     fn is_unknown(&self, path: &str) -> bool {
         let resolver = format!("{path}{RESOLVER_SUFFIX}");
         let Some(known) = PlannedValues::new(self).attribute(&resolver, RESOLVED_ATTRIBUTE) else {
@@ -63,8 +65,8 @@ impl Planner<'_> {
             .map(str::to_owned)
             .collect();
         for path in &unknown {
-            // If `path` is a nested template, its conditions depend on the unknown value.
-            // Conditions can change properties as well as remove resources.
+            // In a nested template, the conditions are unknown until apply. A condition can change
+            // a resource's properties as well as remove the resource.
             let is_template = !is_group(&self.parameters, path);
             let prefix = format!("{path}/");
             let inside = self.planned.range(Text::from(prefix.as_str())..);
@@ -90,9 +92,9 @@ impl Planner<'_> {
     }
 }
 
-/// Returns a warning for each path in `unknown` that has existing members. `unknown` lists the
-/// groups and nested templates whose contents are known only after apply. `resources` must be
-/// sorted by name.
+/// Warns that the preview is incomplete for the groups and nested templates in `unknown`, whose
+/// contents are known only after apply. Skips those that contain no existing resources. `resources`
+/// must be sorted by name.
 pub(super) fn warnings(unknown: &[String], resources: &[v1::PreviewResource]) -> Vec<v1::Problem> {
     let has_objects = |path: &&String| {
         let prefix = format!("{path}/");

@@ -8,7 +8,8 @@ use anneal_statemachine::command::{DeletionPolicy, Policy, StackOptions, TypeTra
 
 use crate::submit::{PreparedChange, StackReader, error::list_names};
 
-/// The resource, type and stack settings that protect a resource's objects from deletion.
+/// The settings that protect a resource's objects from deletion. They come from the resource, its
+/// type and its stack.
 struct Guards<'a> {
     policy: &'a Policy,
     traits: TypeTraits,
@@ -49,8 +50,8 @@ pub(super) fn warnings(stored: &dyn StackReader, prepared: &PreparedChange) -> V
         };
         let after = Guards {
             policy: &definition.policy,
-            // Use the old type's traits for both `before` and `after`, so that a change of type
-            // causes no warning. The plan already shows such a change as a replacement.
+            // Use the old type's traits here too, so that a change of type is not reported as a
+            // removed protection. The plan already shows such a change as a replacement.
             traits: desired.traits,
             options: new_options,
         };

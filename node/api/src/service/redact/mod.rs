@@ -155,8 +155,8 @@ impl Redactor {
             batch.unread_heads.extend(*head);
             self.load_parameters(*parameters);
         }
-        // This read also confirms that the stack still exists. If the stack was deleted in the
-        // meantime, the parameters loaded above may be incomplete.
+        // Returns `None` if the stack was deleted in the meantime. The parameters loaded above may
+        // then be incomplete, so they must not count towards `has_parameters`.
         let credentials = self.replica.read(|state| {
             let namespace = &state.stack(self.stack)?.row.namespace;
             Some(credentials::of_namespace(state, namespace))
@@ -169,15 +169,15 @@ impl Redactor {
         loaded.batch = batch;
     }
 
-    /// Returns whether some of the stack's secrets may be unknown. If so, all free text must be
-    /// masked.
+    /// Returns whether the redactor may have failed to load some of the stack's secrets. If so,
+    /// free text such as an error message must be masked in full.
     fn are_secrets_unknown(&self) -> bool {
         let loaded = self.loaded.borrow();
         loaded.has_failed || !loaded.has_parameters
     }
 
-    /// Converts the result of a read to an `Option`. A failure is recorded, and causes all free
-    /// text to be masked from then on.
+    /// Like `Result::ok`, but records a failure. A failed read may have missed secrets, so from
+    /// then on free text such as an error message is masked in full.
     fn checked<T, E>(&self, result: Result<T, E>) -> Option<T> {
         self.loaded.borrow_mut().has_failed |= result.is_err();
         result.ok()
@@ -204,8 +204,8 @@ impl Redactor {
         for (name, mut parameter) in parameters.into_iter().flatten() {
             if parameter.hidden && !is_internal_parameter(&name) {
                 if let Some(credentials) = parameter.value.as_object_mut() {
-                    // The provider plugin and its directory are stored in the same parameter as the
-                    // credentials. They are public, so do not treat them as secrets.
+                    // The reserved keys hold the provider's plugin and directory, not credentials.
+                    // Remove those keys so that their public values are not masked.
                     credentials.retain(|key, _| !RESERVED_KEYS.contains(&key.as_str()));
                 }
                 self.loaded.borrow_mut().secrets.add_value(&parameter.value);
@@ -247,8 +247,9 @@ impl Redactor {
 
     /// Loads the hidden parameters of the nested templates that contain the resource `name`.
     ///
-    /// Their values are not stored separately, so they are taken from the current and past source
-    /// of the enclosing top-level resource, and from the environment's `parameter_defaults`.
+    /// The values of these parameters are not stored separately. Instead, this method scans the
+    /// environment's `parameter_defaults`, and the template text of the enclosing top-level
+    /// resource in current and past revisions.
     fn load_nested_parameters(&self, name: &str) {
         let Some((outermost, _)) = name.split_once('/') else {
             return;
@@ -312,8 +313,8 @@ impl Batch {
                 .into_iter()
                 .chain(state.deposed(id))
                 .collect();
-            // Also follow the instances' own dependencies, which may include resources that the
-            // template no longer refers to.
+            // Also follow the dependencies recorded on each existing instance. An instance may
+            // still use a resource that the current template no longer refers to.
             let built_on = instances.iter().flat_map(|it| it.row.requires.iter());
             let built_on = built_on.filter_map(|id| Some(state.instance(*id)?.row.resource));
             let required = state.requires(id).iter().copied().chain(built_on);

@@ -1,7 +1,8 @@
 //! Redacts plans and their errors, for planners and reviewers.
 //!
-//! A plan already masks the values that its own source marks as sensitive. The author of the source
-//! can remove those marks, so the plan is also searched for the stored secrets.
+//! A plan already masks the values that the submitted files declare as sensitive. That is not
+//! enough, because the submitter can remove those declarations. This module therefore also searches
+//! the plan for the secrets that the cluster stores.
 
 use std::{cell::RefCell, sync::Arc};
 
@@ -18,8 +19,8 @@ use crate::service::Api;
 const TEXT_PART_BYTES: usize = 1 << 20;
 
 impl Api {
-    /// Returns a redactor with all secrets of a submission's namespace and stack. Like a plan, this
-    /// takes time in proportion to the size of the stack.
+    /// Returns a redactor with all secrets of a submission's namespace and stack. The cost is
+    /// linear in the size of the stack, as is the cost of planning.
     pub(in crate::service) async fn plan_redactor(
         &self,
         header: &v1::SubmitHeader,

@@ -20,8 +20,8 @@ use crate::{
     },
 };
 
-/// Event kinds whose text never quotes an error, an id or a user. The text of any other kind is
-/// assumed to need redaction.
+/// Event kinds whose text never contains an error message, an id or user input. The text of any
+/// other kind is assumed to need redaction.
 const ROUTINE_EVENTS: [&str; 19] = [
     "at_hook",
     "begun",
@@ -44,7 +44,8 @@ const ROUTINE_EVENTS: [&str; 19] = [
     "updated",
 ];
 
-/// The secret attribute of a software deployment. Its keys are server ids, which are public.
+/// Name of a software deployment's map attribute. The map's values are secret, but its keys are
+/// public server ids.
 const DEPLOYMENTS: &str = "deployments";
 
 impl Redactor {

@@ -29,7 +29,8 @@ impl SecretSet {
         self.len
     }
 
-    /// Adds a secret, its JSON-escaped form, and its long lines.
+    /// Adds a secret and its JSON-escaped form. For a multi-line secret, also adds each line of at
+    /// least `MIN_LINE_BYTES` separately.
     pub(super) fn add(&mut self, secret: &str) {
         let secret = secret.trim();
         self.insert(secret);

@@ -18,8 +18,7 @@ use crate::service::mask::MASK;
 
 /// Functions whose argument is a name rather than a value.
 const REFERENCES: [&str; 5] = ["get_param", "get_attr", "get_resource", "Ref", "Fn::GetAtt"];
-/// Template functions that select or merge their arguments. A map key in an argument is therefore
-/// also a key of the result.
+/// Template functions that pass map keys through from their arguments to their result.
 const COMBINING: [&str; 3] = ["if", "list_concat", "map_merge"];
 const GET_FILE: &str = "get_file";
 /// Every template contains one of these strings, as part of its version key.
@@ -31,7 +30,7 @@ const MAX_ALIASES: usize = 64;
 /// Declarations collected from the documents of one stack.
 #[derive(Default)]
 pub(super) struct SourceScanner {
-    /// Parameters that any template declares.
+    /// Names of the parameters declared in the templates scanned so far.
     declared: BTreeSet<String>,
     /// Names of the parameters that any template marks as hidden, and of the secret properties of
     /// plugin and worker types.
@@ -44,12 +43,12 @@ pub(super) struct SourceScanner {
     /// Files that are read with `get_file` in a place where a secret is expected.
     secret_files: BTreeSet<String>,
     scanned_files: HashSet<(String, blake3::Hash)>,
-    /// The known properties of worker and Terraform types. Loaded only if the response contains
-    /// template source.
+    /// Records which properties of worker and Terraform types may be secret. Loaded only if the
+    /// response contains template source.
     pub(super) external_types: Option<ExternalTypes>,
 }
 
-/// A pass that replaces the secrets in documents and adds them to `secrets`.
+/// Masks the secrets in documents, and collects the original values in `secrets`.
 pub(super) struct Masking<'a> {
     pub(super) scanner: &'a mut SourceScanner,
     pub(super) secrets: &'a mut SecretSet,
@@ -298,9 +297,9 @@ impl Masking<'_> {
                 }
             }
         }
-        // Mask both hidden parameters and secret properties. Passing `true` also masks the values
-        // wherever else they appear. Do that only for hidden parameters, because a secret property,
-        // such as a map of HTTP headers, contains ordinary strings too.
+        // The values of hidden parameters are also collected (`true`), so that they are masked
+        // wherever else they appear. Secret properties are masked only in place (`false`), because
+        // they can contain ordinary strings too, as in a map of HTTP headers.
         self.keys(properties, &hidden_keys, true);
         self.keys(properties, &secret_keys, false);
         for name in terraform_types {
@@ -308,9 +307,9 @@ impl Masking<'_> {
         }
     }
 
-    /// Masks the literal values of keys that are not known to be safe. For a Terraform type, only
-    /// compiled definitions show which keys are secret. A key that appears in none of them is
-    /// therefore treated as secret.
+    /// Masks the literal values of keys that appear in no compiled definition of the Terraform type
+    /// `type_name`. Only a compiled definition shows whether a key is secret, so such keys are
+    /// assumed to be secret.
     fn uncompiled_keys(&mut self, type_name: &str, value: &mut Value) {
         match value {
             Value::Array(items) => {
@@ -345,9 +344,8 @@ impl Masking<'_> {
                     self.keys(item, keys, collect);
                 }
             }
-            // This value is an embedded template. Skip it, because `keys` would match the
-            // template's parameter declarations instead of values. `walk` masks embedded templates
-            // separately.
+            // Skip an embedded template, which `walk` masks separately. Searching the template for
+            // parameter names would mask the parameters' declarations instead of their values.
             Value::Object(entries) if entries.contains_key(VERSION_KEYS[0]) => {}
             Value::Object(entries) => {
                 for (key, inner) in entries {

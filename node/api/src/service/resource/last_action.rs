@@ -15,8 +15,8 @@ pub(super) fn last_action(
     let (complete, failed, in_progress) = ("complete", "failed", "in_progress");
     let present = current.filter(|row| matches!(row.observed, ObservedState::Present { .. }));
     let completed_action = match present {
-        // Report a resource that was marked healthy, or that only references an external object, as
-        // checked. Neither action changes an object.
+        // Marking a resource healthy does not change any object, and neither does referencing an
+        // external object. Report both as a `check`.
         Some(row) if row.marked_healthy || row.traits.is_reference() => "check",
         Some(row) if row.updated_s > 0 => "update",
         Some(_) => "create",

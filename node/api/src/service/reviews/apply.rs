@@ -87,8 +87,9 @@ fn state_after(error: Option<&Status>, is_first_attempt: bool) -> Option<ReviewS
         None => Some(ReviewState::Applied),
         Some(error) if is_stale(error) => Some(ReviewState::Stale),
         Some(error) if matches!(error.code(), Code::Unavailable | Code::Internal) => None,
-        // This attempt was rejected. Return the review to `approved` only if this was the first
-        // attempt, because an earlier attempt may have committed the change.
+        // This attempt changed nothing. If there was no earlier attempt, the approval is still
+        // unused and can be restored. Otherwise the outcome is unknown, because an earlier attempt
+        // may have committed the change.
         Some(_) => is_first_attempt.then_some(ReviewState::Approved),
     }
 }

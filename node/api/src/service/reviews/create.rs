@@ -27,8 +27,8 @@ const ID_DIGITS: usize = 16;
 struct Planned {
     /// The redacted plan.
     plan: v1::ReviewedPlan,
-    /// For a Terraform configuration, the encoded record of the planned changes. The apply plans
-    /// again and checks the result against this record.
+    /// For a Terraform configuration, the encoded list of planned changes. At apply time, the plan
+    /// is recomputed and checked against this record.
     record: Vec<u8>,
     stack_id: u64,
     is_destructive: bool,
@@ -180,8 +180,8 @@ fn bind(
     Ok(())
 }
 
-/// Adds the variables that the caller supplies when applying a review. Values stored with the
-/// review take precedence.
+/// Adds the variables that the caller supplies when applying an approved plan. Values stored with
+/// the review take precedence.
 ///
 /// The caller cannot alter a non-ephemeral variable this way, because the apply is checked against
 /// the reviewed plan.

@@ -1,4 +1,5 @@
-//! Enforces a policy's `approval` on every change that does not come from an approved review.
+//! Rejects unreviewed changes if the `approval` setting of the namespace's policy requires a
+//! review.
 //!
 //! Heat's API and the web UI call the same services, so these checks cover them too.
 
@@ -173,8 +174,9 @@ impl Api {
     /// In a namespace that requires reviews, allows only administrators to pass a physical id in a
     /// `Resolve` request.
     ///
-    /// Passing an id imports an object, which would normally need a review. No review is possible
-    /// here, because a plan cannot resolve a resource that is on hold.
+    /// Passing an id imports an object, which normally needs a review. But only plans can be
+    /// reviewed, and a `Resolve` request cannot be expressed as a plan. The administrator role is
+    /// required instead.
     pub(in crate::service) async fn check_resolution(
         &self,
         request: &Request<v1::ResolveRequest>,
@@ -223,9 +225,9 @@ impl Api {
             return Err(review_required(refusal));
         }
         if header.configuration.is_some() {
-            // For a Terraform configuration, check for destructive changes in the plan that the
-            // apply itself computes. The record of the previewed plan comes from the client, so it
-            // cannot be trusted.
+            // A Terraform configuration is planned again at apply time. Pass `refusal` along, so
+            // that the new plan is checked for destructive changes. The previewed plan cannot be
+            // trusted, because the client supplies it.
             return self.submit_as_leader(received, Some(refusal)).await;
         }
         for _ in 0..MAX_ATTEMPTS {
@@ -261,8 +263,9 @@ impl Api {
             if plan_id == now {
                 return self.submit_as_leader(received, None).await;
             }
-            // The client's plan id differs, possibly because its preview refreshed every object.
-            // Plan once more with a refresh before reporting the plan as stale.
+            // The client's plan id does not match the plan just computed, possibly because the
+            // client's preview refreshed every object. Retry once with a refresh before reporting
+            // the plan as stale.
             if std::mem::replace(&mut header.refresh, true) {
                 return Err(to_status(SubmitError::PlanStale { plan_id, now }));
             }

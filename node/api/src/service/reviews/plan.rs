@@ -8,7 +8,7 @@ use anneal_template::ProblemCode;
 use prost::Message as _;
 use tonic::Status;
 
-/// Joins the parts of a preview's document.
+/// Reassembles the document of the given `kind` from the chunks in a preview stream.
 pub(super) fn document(items: &[v1::PreviewItem], kind: Kind) -> Vec<u8> {
     let parts = items.iter().filter_map(|item| match &item.item {
         Some(Item::Document(part)) if part.kind() == kind => Some(&part.data[..]),
@@ -69,8 +69,8 @@ pub(super) fn is_destructive(header: &v1::SubmitHeader, plan: &v1::ReviewedPlan)
 pub(super) fn weakens_stack(header: &v1::SubmitHeader, stack: Option<&CurrentStack>) -> bool {
     let new = header.options.unwrap_or_default();
     let old = stack.map(|it| it.options.clone()).unwrap_or_default();
-    // Enabling rollback on an unsettled stack can delete objects: a rollback returns to the last
-    // settled revision, and deletes the objects of all later revisions.
+    // Enabling rollback can delete objects if the current revision has not converged. A rollback
+    // returns to the last converged revision, and deletes the objects created since then.
     let is_unsettled = stack.is_some_and(|it| it.settled_revision != it.revision);
     let rolled_back = old.on_failure == anneal_statemachine::command::OnFailure::Rollback;
     (old.protect && new.protect == Some(false))

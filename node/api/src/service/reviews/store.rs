@@ -35,8 +35,8 @@ pub(super) struct Entry {
     /// The review, with its state updated if it has expired or its stack has changed since
     /// planning.
     pub(super) review: v1::Review,
-    /// The remaining fields of the stored review. `stored.review` is always `None`; use the
-    /// `review` field of this struct instead.
+    /// The rest of the stored record. `stored.review` is always `None`, because its value was moved
+    /// to `self.review`.
     pub(super) stored: v1::StoredReview,
     /// The version of the stored record at the time it was read, or 0 if the review is not stored
     /// yet.
@@ -109,8 +109,8 @@ impl Entry {
         state.record(key.kind, &key.namespace, &key.name)
     }
 
-    /// Returns the record writes that store this review. If the review is closed, they also delete
-    /// the separate record that holds its plan and inputs.
+    /// Returns the writes needed to persist this review. For a closed review, includes the deletion
+    /// of the separate record that holds the plan and inputs.
     fn writes(&self) -> Vec<RecordWrite> {
         let stored = v1::StoredReview {
             review: Some(self.review.clone()),

@@ -1,5 +1,6 @@
-//! Computes the reason for a stack's status: why the stack has not converged, and which drift or
-//! held actions remain in a stack that has.
+//! Builds the message that explains a stack's status. For an unconverged stack, the message gives
+//! the cause. For a converged stack, the message reports any drift and any actions that await
+//! approval.
 
 use std::collections::HashSet;
 
@@ -74,7 +75,7 @@ pub(crate) fn approvals_pending(view: &StackView<'_>) -> Message {
 }
 
 /// Returns a bounded sample of resources for explaining a stack's status: the first resources by
-/// name, plus resources with failed attempts or held actions.
+/// name, plus resources that have failed attempts or await approval.
 pub(crate) fn sample_resources(
     state: &StateMachine,
     stack: StackId,
@@ -133,7 +134,7 @@ fn summarize_phase(state: &StateMachine, view: &StackView<'_>, phase: Phase) -> 
 }
 
 /// A replaced instance whose deletion has failed. The stack's count of failed resources omits this
-/// failure, because the resource itself may be settled on its new instance.
+/// failure, because the replacement may be up to date.
 struct FailedDeletion {
     resource: Text,
     instance: InstanceId,
@@ -246,8 +247,8 @@ fn blocked(resource: &Text, wait: &Message, is_deleting: bool) -> Message {
 }
 
 impl Api {
-    /// Extends a stack's reason with details that may contain text from a provider: the first held
-    /// action, and the error of a failed deletion. The details are redacted according to
+    /// Adds two details to the stack's status message: the first action that awaits approval, and
+    /// the error of a failed deletion. Both may quote a provider, so they are redacted according to
     /// `disclosure`.
     pub(crate) fn add_provider_details(&self, stack: &mut v1::Stack, disclosure: Disclosure) {
         let id = StackId(stack.id);
