@@ -12,9 +12,9 @@ static RELEASED: Condvar = Condvar::new();
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Purpose {
-    /// Running a browser, which fails requests if the host's network interfaces change.
+    /// The test runs a browser. Browser requests fail if the host's network interfaces change.
     Browser,
-    /// A test network adds and removes interfaces.
+    /// The test sets up a virtual network, which adds and removes network interfaces on the host.
     Network,
 }
 

@@ -62,7 +62,8 @@ pub struct OpenStack {
     request_count: AtomicUsize,
 }
 
-/// Converts the fake's environment variables to the form used to start members.
+/// Converts the fake OpenStack's environment variables to the `Variables` that members are started
+/// with.
 pub fn variables(pairs: Vec<(&'static str, String)>) -> Variables {
     let pairs = pairs.into_iter();
     pairs

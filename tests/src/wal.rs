@@ -24,8 +24,9 @@ const HEADER_BYTES: usize = 7;
 const LENGTH_OFFSET: usize = 4;
 /// Size in bytes of the batch header that precedes the first write.
 const BATCH_HEADER_BYTES: usize = 12;
-/// The two bytes that identify a WAL write as a Raft entry. 5 is RocksDB's tag for a write to a
-/// column family. 1 is the ID of the column family for Raft entries, which members create first.
+/// The two bytes that identify a WAL write as a Raft entry. The first byte is RocksDB's tag for a
+/// write to a column family. The second is the ID of the column family for Raft entries, which
+/// members create first.
 const ENTRY_WRITE_PREFIX: [u8; 2] = [5, 1];
 
 /// Ways to corrupt a record that was already flushed to disk.

@@ -24,17 +24,19 @@ use super::{
 
 /// Maximum number of requests with an unknown outcome per client, including the request in flight.
 ///
-/// The linearizability search takes exponential time in the number of unknown outcomes. Outcomes
-/// cannot be looked up once the cluster is destroyed, so their number must stay small at all times.
+/// The linearizability search takes exponential time in the number of unknown outcomes. Looking
+/// them up at the end of the run would be too late, because a fault may destroy the cluster at any
+/// time.
 pub(super) const MAX_UNSETTLED: usize = 2;
 
 /// The rejection reason recorded for a request that was not applied and can no longer be applied.
 pub(super) const NEVER_APPLIED: &str = "never_applied";
 
-/// Name of a stack that never exists.
+/// Name of a stack that never exists, used as the target of a harmless dummy request.
 ///
-/// To learn the outcome of an unanswered request, `settle` reuses that request's id to pause this
-/// stack. The module docs explain why that works.
+/// `settle` sends the dummy request with the id of an unanswered request. If the original was
+/// applied, the cluster returns the stored outcome. Otherwise, the cluster stores a rejection under
+/// that id, so the original can never be applied later.
 const FENCE_STACK: &str = "fence";
 
 /// Returns the final outcome of `request`.
@@ -64,9 +66,9 @@ pub(super) async fn settle(client: &Client, request: &RequestId) -> Result<Outco
 
 /// Returns whether `error` proves that the original request can never be applied.
 ///
-/// The state machine stores these rejections under the request id, and repeats them for any later
-/// request with that id. The rejected request may be the original, or the dummy pause request that
-/// `settle` sends with the same id.
+/// The rejections listed below are final: the state machine stores them by request id, and returns
+/// them for any later request with the same id. This holds whether the original request or the
+/// dummy request (see `FENCE_STACK`) was rejected.
 fn is_stored_rejection(error: &Error) -> bool {
     error.refusal().is_some_and(|refusal| {
         matches!(
@@ -83,8 +85,8 @@ fn is_stored_rejection(error: &Error) -> bool {
 /// A client's requests with an unknown outcome, oldest first.
 #[derive(Debug)]
 pub(super) struct Unsettled {
-    /// The client that asks the cluster for the outcomes of these requests (see the module docs).
-    /// Always has a long timeout, even if the original requests used a short timeout.
+    /// The client used to look up the outcomes of `requests` (see the module docs). Always has a
+    /// long timeout, even if the original requests used a short timeout.
     client: Client,
     /// Each request's index in the operation history, and its request id.
     requests: VecDeque<(usize, RequestId)>,
@@ -100,11 +102,10 @@ impl Unsettled {
         self.requests.push_back((position, request));
     }
 
-    /// Asks the cluster for the outcome of the oldest unanswered request. Returns that request's
-    /// index in the history, and the outcome.
+    /// If more than `keep` requests are unanswered, looks up the outcome of the oldest. Returns
+    /// that request's index in the history, and the outcome.
     ///
-    /// Returns `None` if no more than `keep` requests are unanswered, or if the cluster has been
-    /// destroyed.
+    /// Returns `None` if no lookup is needed, or if the cluster has been destroyed.
     pub(super) async fn settle_oldest(
         &mut self,
         keep: usize,

@@ -11,7 +11,7 @@ pub struct Times {
     pub p50_ms: Option<u64>,
     /// The 99th percentile.
     pub p99_ms: Option<u64>,
-    /// The maximum.
+    /// The longest sample, in milliseconds.
     pub max_ms: Option<u64>,
     /// All samples, in ascending order.
     pub all_ms: Vec<u64>,
@@ -42,8 +42,8 @@ impl Times {
 /// Recovery times for one kind of member loss.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Recovery {
-    /// Times from the loss of a member until each interrupted action was reassigned. Actions with a
-    /// valid reason to wait, such as a retry backoff, are counted in `apart` instead.
+    /// Times from a member's failure until each interrupted action was reassigned. Excludes actions
+    /// with a valid reason to wait, such as a retry backoff (see the `apart` field).
     pub times: Times,
     /// The recovery time target, in milliseconds. No sample in `times` should exceed this value.
     pub bound_ms: u64,

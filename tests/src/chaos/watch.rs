@@ -36,7 +36,7 @@ const RETRY_INTERVAL: Duration = Duration::from_millis(300);
 /// The gRPC status code (`OUT_OF_RANGE`) for a watch whose history is no longer retained.
 const HISTORY_GONE: i32 = 11;
 
-/// Range of the number of messages after which a watcher disconnects or pauses.
+/// A watcher disconnects or pauses after a random number of messages in this range.
 const BREAKS_AFTER: (u64, u64) = (5, 120);
 
 /// Range of a slow watcher's pause, in milliseconds. Long enough for unread messages to fill all
@@ -137,7 +137,8 @@ impl Watcher {
         }
     }
 
-    /// Records a single stream from one member. Returns `None` if the stream could not be opened.
+    /// Opens a watch stream on one member and appends its messages to `received`. Returns how the
+    /// stream ended, or `None` if it could not be opened.
     async fn listen(&mut self, start: Start, received: &mut Vec<WatchMessage>) -> Option<End> {
         let connection = match self.idle_connection.take() {
             Some(connection) => connection,
@@ -255,7 +256,7 @@ pub(super) async fn follow(client: Client, quota: Quota) -> Vec<Recording> {
     recordings
 }
 
-/// Lists a stack's retained events as a recording that starts at the oldest event.
+/// Fetches all retained events of a stack and wraps them in a `Recording`.
 ///
 /// # Errors
 ///
@@ -282,8 +283,8 @@ pub(super) fn listed(name: &str, stack: &str, events: &[v1::Event]) -> Recording
         watcher: name.to_owned(),
         scope: Scope::Named(stack.to_owned()),
         // The checkers look for missing events only after `start`. Set `start` just before the
-        // first event, so that the whole list is checked. A stack has no events from before its
-        // creation.
+        // first event, so that the whole list is checked. No earlier range needs checking, because
+        // a stack has no events from before its creation.
         start: match first {
             Some((index, 0)) => Start::After((index - 1, u32::MAX)),
             _ => Start::Oldest,

@@ -10,8 +10,8 @@ use super::{Recording, all_events, revisions};
 /// log index their events were fetched. A missing event within that range is a violation.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Archive {
-    /// When archiving began, in nanoseconds on the monotonic clock. The archive includes everything
-    /// that clients had read by then.
+    /// When archiving began, in nanoseconds on the monotonic clock. The archive covers every
+    /// revision that a client had read by then.
     pub started_ns: u64,
     /// The history is complete up to and including this log index.
     pub index: u64,

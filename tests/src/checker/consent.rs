@@ -20,10 +20,10 @@ pub struct Consent {
     pub scope: ConsentScope,
     /// When the request was sent, in microseconds since the Unix epoch.
     pub at_us: u64,
-    /// The request's log index, or a later index. The permission expires when the stack next
-    /// converges after this index.
+    /// An upper bound on the log index of the request that gave this consent. The consent expires
+    /// when the stack next converges after this index.
     ///
-    /// `None` if the request's outcome is unknown. The permission then never expires.
+    /// `None` if the request's outcome is unknown. The consent then never expires.
     pub index: Option<u64>,
 }
 
@@ -37,15 +37,15 @@ pub enum ConsentScope {
     /// Only the objects of these resources and of their transitive dependents may be deleted. This
     /// is the scope of a patch, which changes only the resources that it names.
     Resources(BTreeSet<String>),
-    /// Only the object with this id may be deleted. This is the scope of an operator's approval,
-    /// and of marking a resource as unhealthy with `anneal resource mark`.
+    /// Only the object with this id may be deleted. Applies when an operator approves an action, or
+    /// marks a resource as unhealthy with `anneal resource mark`.
     Object(String),
 }
 
 /// The deletions in a journal, classified by their justification.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct DeletionAudit {
-    /// Number of justified deletions, keyed by `approved`, `requested` or `cleanup`.
+    /// Number of permitted deletions, by reason: `approved`, `requested` or `cleanup`.
     pub justified: BTreeMap<&'static str, u64>,
     /// Descriptions of the deletions that have no justification.
     pub violations: Vec<String>,
@@ -54,10 +54,12 @@ pub struct DeletionAudit {
 /// Checks that Anneal had permission for every deletion in `journal`. Cleaning up after a failed or
 /// duplicate create needs no permission.
 ///
-/// Each of `consents` is a client request that gives permission until the stack next converges. The
-/// request must have been sent before the delete call arrived, and the delete must have been
-/// assigned before that convergence. If a `converged` event is missing from `events`, the check
-/// only becomes more lenient and never reports a false violation.
+/// Each of `consents` is valid from when the client sent its request until the stack next
+/// converges. A delete must reach the cloud after this window opens, and must be assigned before
+/// the window closes.
+///
+/// If a `converged` event is missing from `events`, the check only becomes more lenient and never
+/// reports a false violation.
 pub fn audit_deletions<'a>(
     journal: &[Record],
     consents: &[Consent],
@@ -156,11 +158,12 @@ impl<'a> History<'a> {
         labels.min().or_else(|| is_cleanup().then_some("cleanup"))
     }
 
-    /// Returns a lower bound on the cluster's commit index at the time when call `number` reached
+    /// Returns a lower bound on the cluster's commit index at the time when the given call reached
     /// the cloud.
     ///
-    /// Normally this is the call's fencing token, which is the log index of its assignment. Calls
-    /// from Terraform providers have no token, so they use the highest token of any earlier write.
+    /// Normally this is the call's fencing token, which is the log index of its assignment. A call
+    /// from a Terraform provider has no token, so the highest token of any earlier write is
+    /// returned instead.
     fn log_position(&self, number: u64) -> u64 {
         let call = &self.calls[&number];
         if !is_by_provider(&call.instance) {
@@ -190,15 +193,15 @@ impl<'a> History<'a> {
         found
     }
 
-    /// Returns the later calls for the same resource as call `number`.
+    /// Returns the calls that follow the given call and target the same resource.
     fn later_calls(&self, number: u64) -> impl Iterator<Item = &Call> {
         let first = &self.calls[&number];
         let later = self.calls.range(number + 1..).map(|(_, call)| call);
         later.filter(move |call| call.stack == first.stack && call.name == first.name)
     }
 
-    /// Returns whether Anneal had reason to treat call number `create` as a failed create. The call
-    /// created the object but returned an error, and no later call confirmed that the object
+    /// Returns whether the given create call appeared to fail from Anneal's point of view. Such a
+    /// call created the object but returned an error, and no later call confirmed that the object
     /// exists.
     fn has_failed(&self, create: u64) -> bool {
         let call = &self.calls[&create];
@@ -216,10 +219,11 @@ impl<'a> History<'a> {
         call.fault == Some(Fault::FailAfter) && !self.later_calls(create).any(confirms)
     }
 
-    /// Returns whether call number `create` took effect too late.
+    /// Returns whether the given create call took effect after Anneal had given up on it.
     ///
-    /// After a create gets no response, Anneal searches the cloud for the object. If that search
-    /// found nothing and the create took effect afterwards, the object counts as a duplicate.
+    /// When a create gets no response, Anneal searches the cloud for the object. If the search
+    /// finds nothing, Anneal may create the object again. An object that the first call creates
+    /// after the search is therefore treated as a duplicate.
     fn is_duplicate(&self, create: u64) -> bool {
         let call = &self.calls[&create];
         self.calls.values().any(|probe| {

@@ -16,13 +16,13 @@ struct Instance<'a> {
 
 /// Reports duplicate creates.
 ///
-/// A second create for an instance is valid only under three conditions. The first object is gone,
-/// Anneal has read the instance's state since the first create, and the idempotency key is not
-/// reused.
+/// A second create for an instance is valid only if the first object is gone and Anneal has read
+/// the instance's state since the first create. The second create must also use a new idempotency
+/// key.
 ///
-/// Terraform providers identify objects only by name, so a cluster must never have two such objects
-/// with the same name. That check starts afresh after each disaster recovery in `recovery_points`,
-/// because the new cluster may not know the earlier objects.
+/// Objects managed by Terraform providers are identified only by name, so two of them must never
+/// share a name. That check restarts after each disaster recovery in `recovery_points`, because the
+/// new cluster may not know the earlier objects.
 pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) -> Vec<String> {
     let calls = calls(journal);
     let cluster = |call: &Call| match is_by_provider(&call.instance) {
@@ -45,9 +45,9 @@ pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) 
                 };
                 let resource = (call.stack.as_str(), call.name.as_str());
                 if call.instance.is_empty() {
-                    // A call without an ownership tag searches by resource name, and would find the
-                    // object of any instance of that resource. So record that the state of all
-                    // those instances was read.
+                    // This call names no instance, so it is a search by resource name. The search
+                    // would find the object of any instance of the resource, and therefore counts
+                    // as a probe of all of them.
                     let of_name = instances
                         .values_mut()
                         .filter(|one| one.resource == resource);
@@ -96,9 +96,9 @@ pub fn duplicate_creates(journal: &[Record], recovery_points: &[RecoveryPoint]) 
         };
         if let Some(instance) = instances.get_mut(owner) {
             instance.live.remove(gone);
-            // Normally, Anneal must read an instance's state before creating its object again. No
-            // read is needed if a Terraform provider has just deleted the object itself. Call
-            // number 0 means that the deletion happened outside Anneal.
+            // Normally, Anneal must read an instance's state before recreating its object. No read
+            // is needed if Anneal deleted the object through a Terraform provider. Deletions
+            // outside Anneal (`record.call == 0`) do not qualify.
             instance.probed_since |= is_by_provider(owner.1) && record.call != 0;
         }
     }
@@ -158,9 +158,9 @@ mod tests {
             .creates("s/r", "k2", 0, "o2");
         let both = both.build();
         assert_eq!(duplicate_creates(&both, &[]).len(), 1);
-        // The second create arrives at 7 µs. With a disaster recovery at 7 µs, that create comes
-        // from a new cluster, which may not know the first object. With a recovery at 8 µs, the
-        // create is a duplicate.
+        // The second create arrives at 7 µs. If a disaster recovery has happened by then, the
+        // create is allowed, because the new cluster may not know the first object. If the recovery
+        // comes later, the create is a duplicate.
         let with_recovery_at =
             |at_us| duplicate_creates(&both, &[RecoveryPoint { at_us, index: 0 }]).len();
         assert_eq!((with_recovery_at(7), with_recovery_at(8)), (0, 1));

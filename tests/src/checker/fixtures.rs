@@ -18,7 +18,7 @@ impl JournalBuilder {
         });
     }
 
-    /// Appends a call with its effect and an immediate response.
+    /// Appends a call, its effect and an immediate response to the journal.
     pub(crate) fn call(
         mut self,
         operation: Operation,

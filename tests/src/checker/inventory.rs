@@ -60,10 +60,10 @@ pub fn group_inventory(inventory: &[Object]) -> (BTreeMap<String, StackObjects>,
     (by_stack, violations)
 }
 
-/// Compares a stack's actual objects (`exists`) with its declaration.
+/// Compares a stack's actual objects, given in `exists`, with its declared objects.
 ///
-/// If some writes have unknown outcomes, several declarations are `possible`. Returns an empty list
-/// if any of them matches. Otherwise returns the differences from the closest declaration.
+/// `possible` lists several declarations if some writes have unknown outcomes. Returns an empty
+/// list if any declaration matches. Otherwise returns the differences from the closest declaration.
 pub fn diff_against_declared(
     stack: &str,
     exists: &StackObjects,

@@ -87,8 +87,8 @@ pub struct AcknowledgedRevision {
     pub called_ns: u64,
 }
 
-/// Reports local reads of uncommitted state: revisions that were read before they were requested,
-/// or that were never committed.
+/// Reports local reads of uncommitted state. A read is reported if its revision was never
+/// committed, or if the write that created the revision had not been sent yet.
 pub fn uncommitted_reads(
     reads: &[LocalRead],
     acknowledged: &[AcknowledgedRevision],

@@ -146,9 +146,12 @@ mod tests {
         };
         let early = base().deletes("i", 3, "o1").build();
         assert_eq!(find_violations(&early, []).len(), 1);
-        // `o2` references `o1`, so deleting `o1` is a violation unless a disaster recovery lost
-        // that reference. `o2` is created at 4 µs, by an assignment at log index 9. `o1` is deleted
-        // at 7 µs. Vary the recovery's time and last log index around these values.
+        // Deleting `o1` while `o2` references it is a violation, unless the cluster lost its record
+        // of `o2` in an earlier disaster.
+        //
+        // `o2` is assigned at log index 9 and created at 4 µs. `o1` is deleted at 7 µs. The
+        // deletion is therefore allowed only after a recovery between those times whose log ends
+        // before index 9.
         let with_recovery_at =
             |at_us, index| out_of_order(&early, [], &[RecoveryPoint { at_us, index }]).len();
         assert_eq!(

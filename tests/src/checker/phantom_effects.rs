@@ -7,10 +7,9 @@ use crate::cloud::{CallEffect, Record};
 
 /// Reports `created` and `updated` events for which the cloud's journal shows no matching call.
 ///
-/// A matching call targets the same resource. The cloud either applied the call or replayed its
-/// response for a known idempotency key. The call must have been assigned between the resource's
-/// previous event and this event. The fencing token shows this, because the token is the log index
-/// of the assignment.
+/// A matching call targets the same resource, and was either applied or replayed for a known
+/// idempotency key. Its fencing token, the log index of its assignment, must lie between the
+/// resource's previous event and this event.
 ///
 /// An update may need no write, for example after a rollback. So a read that found the object also
 /// matches an `updated` event. The final inventory check verifies the object's content.
@@ -61,10 +60,9 @@ pub fn events_without_calls<'a>(
             "updated" => &updated,
             _ => continue,
         };
-        // A matching call must have been assigned after the resource's previous event. The call
-        // must also be newer than the stack, since an earlier stack may have had the same name.
-        // Both checks compare log indexes: a fencing token is the index of the assignment, and a
-        // stack id is the index of the stack's creation.
+        // Ignore calls from before the resource's previous event. Also ignore calls from before the
+        // stack was created, since an earlier stack may have had the same name. Fencing tokens and
+        // stack ids are both log indexes, so they can be compared directly.
         let resource_key = (event.stack.clone(), event.resource.clone());
         let before = last_event_index
             .insert(resource_key.clone(), event.index)

@@ -1,8 +1,8 @@
 //! Checks the cloud's objects after disaster recovery.
 //!
 //! The new cluster starts from a backup or a surviving member, and may lack the last entries of the
-//! old log. The cluster need not know the effects of those entries, but must track every other
-//! change in the cloud.
+//! old log. The new cluster must track all changes to the cloud, except those caused by the lost
+//! entries.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -27,8 +27,8 @@ pub fn records_between(journal: &[Record], from_us: u64, to_us: u64) -> Vec<Reco
     journal.iter().filter(belongs).cloned().collect()
 }
 
-/// Reports creates, updates and deletes by calls that arrived in `from_us..to_us`, while the
-/// cluster should have been paused.
+/// Reports calls that changed an object while the cluster should have been paused. Considers the
+/// calls that arrived in `from_us..to_us`.
 pub fn effects_while_paused(journal: &[Record], from_us: u64, to_us: u64) -> Vec<String> {
     let calls = calls(&records_between(journal, from_us, to_us));
     let acted = |(number, call): (u64, Call)| match call.effect {
@@ -45,7 +45,8 @@ pub fn effects_while_paused(journal: &[Record], from_us: u64, to_us: u64) -> Vec
 /// The point at which a new cluster replaced a destroyed cluster during disaster recovery.
 #[derive(Clone, Copy, Debug)]
 pub struct RecoveryPoint {
-    /// When the previous cluster was completely gone, in microseconds since the Unix epoch.
+    /// A time by which all members of the previous cluster had stopped, in microseconds since the
+    /// Unix epoch.
     pub at_us: u64,
     /// The last log index recovered from the previous cluster.
     pub index: u64,
@@ -54,9 +55,9 @@ pub struct RecoveryPoint {
 impl RecoveryPoint {
     /// Returns whether the recovered cluster has no record of `call`.
     ///
-    /// A call's fencing token is the index of the log entry that assigned it. An earlier call is
-    /// lost if that index is beyond the recovered log. Calls from Terraform providers have no
-    /// token, so they always count as lost if they precede the recovery.
+    /// Only calls from before the recovery can be lost. Such a call is lost if its fencing token,
+    /// the log index of its assignment, is beyond the recovered log. Calls from Terraform providers
+    /// have no token, so they are assumed to be lost.
     pub(super) fn lost_assignment_of(&self, call: &Call) -> bool {
         call.in_us < self.at_us && (call.token > self.index || is_by_provider(&call.instance))
     }
@@ -218,8 +219,8 @@ mod tests {
     #[test]
     fn late_effect_belongs_to_the_interval_of_its_call() {
         let mut journal = journal();
-        // Move the first call's effect to 9 µs, after all other records. The call itself arrived
-        // before 4 µs, so `records_between` must still return the effect for `0..4`.
+        // Delay the first call's effect until 9 µs. `records_between` selects records by when their
+        // call arrived, so the effect must still belong to `0..4`.
         let late = journal.remove(1);
         journal.push(Record { at_us: 9, ..late });
         assert_eq!(records_between(&journal, 0, 4).len(), 3);

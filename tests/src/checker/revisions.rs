@@ -17,8 +17,8 @@ pub struct Change {
     pub stack: String,
     /// The log index in the response, or `None` if the outcome is unknown.
     ///
-    /// This is only an upper bound on the change's own index. If the request was retried, the
-    /// response has the index at the time of the retry.
+    /// The change may have been committed at a lower index, because a retried request returns the
+    /// log index at the time of the retry.
     pub index: Option<u64>,
     /// When the request was sent, in monotonic nanoseconds.
     pub called_ns: u64,
@@ -33,8 +33,8 @@ pub struct Change {
 impl Change {
     /// Returns whether this change may have been committed after `other`.
     ///
-    /// The log index in a response is only an upper bound, so the indexes alone do not prove the
-    /// order. Returns `false` only if this change has the lower index and was also acknowledged
+    /// A retry can inflate the log index in a response, so the indexes alone do not prove the
+    /// order. This change certainly came first only if it has the lower index and was acknowledged
     /// before `other` was sent.
     fn may_follow(&self, other: &Self) -> bool {
         self.index.is_none() || self.index >= other.index || self.returned_ns > other.called_ns
@@ -147,8 +147,8 @@ mod tests {
             stale_assignments(&journal_with_create(25, 1), &changes).len(),
             1
         );
-        // An action may write a value that is newer than its assignment. Only a value that was
-        // already outdated at the time of the assignment is a violation.
+        // An action may write a value that was declared after the action was assigned to an engine.
+        // Only a value that was already outdated at that point is a violation.
         assert_eq!(
             stale_assignments(&journal_with_create(15, 2), &changes),
             [""; 0]

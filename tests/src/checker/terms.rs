@@ -24,7 +24,7 @@ pub struct Sample {
     pub applied_index: u64,
 }
 
-/// Reports members whose leader's id decreased within a Raft term.
+/// Reports members that switched to a leader with a lower member id within one Raft term.
 ///
 /// Standard Raft allows one leader per term. Anneal uses openraft's default mode, which orders
 /// leaders by `(term, member id)`. A term can therefore have several successive leaders, but each

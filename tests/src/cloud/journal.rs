@@ -46,11 +46,10 @@ pub struct Body {
     /// Ids of the objects that this object references.
     #[serde(default)]
     pub refs: Vec<String>,
-    /// Copies of the `value` of each referenced object, as the caller knew them when it wrote this
-    /// body.
+    /// The `value` of each referenced object, as seen by the caller when sending the request.
     #[serde(default)]
     pub saw: Vec<u64>,
-    /// An optional location.
+    /// The object's location in the simulated cloud, if any.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub place: Option<String>,
 }

@@ -43,7 +43,7 @@ struct Cloud {
 }
 
 impl Cloud {
-    /// Applies a call and journals its effect atomically.
+    /// Applies a call and records its effect in the journal, as one atomic step.
     fn apply(&mut self, number: u64, call: &Call) -> (CallEffect, Vec<Object>) {
         let (keys, fences) = (self.behaviour.honours_keys, self.behaviour.fences);
         let (effect, objects) = self.world.apply(call, keys, fences);

@@ -44,9 +44,10 @@ pub struct World {
     created_count: u64,
     /// The first response for each idempotency key.
     responses: HashMap<String, Object>,
-    /// The largest fencing token seen, by tag.
+    /// The highest fencing token seen for each ownership tag.
     token_by_tag: HashMap<String, u64>,
-    /// The highest fencing token of any search by name, for each `(stack, resource name)`.
+    /// For each `(stack, resource name)`, the highest fencing token among the requests that
+    /// searched for that name.
     ///
     /// The cloud rejects a create for that name with a lower token. Otherwise, a delayed create
     /// could produce an object after a search had reported that none exists.

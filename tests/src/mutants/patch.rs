@@ -16,7 +16,7 @@ pub struct Mutant {
     /// How many simulation runs or seconds the tests may take to detect the bug (the `Within:`
     /// header).
     pub budget: DetectionBudget,
-    /// Full file content. `git apply` ignores the header.
+    /// The full content of the mutant file. `git apply` ignores the metadata lines before the diff.
     pub text: String,
 }
 

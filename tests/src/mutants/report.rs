@@ -35,8 +35,7 @@ pub struct MutantResult {
     pub breaks: String,
     /// Package, target and filter of the tests that ran.
     pub instrument: String,
-    /// The limit within which the tests had to detect the bug: a number of simulation runs, or
-    /// seconds.
+    /// The budget that the tests had for detecting the bug, in simulation runs or in seconds.
     pub within: String,
     pub verdict: MutantOutcome,
     /// Number of random simulation runs that it took to detect the injected bug.

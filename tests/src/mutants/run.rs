@@ -1,5 +1,7 @@
-//! Applies, builds and tests each mutant in turn. First checks that the tests which must catch the
-//! mutants (the detectors) pass on the unmodified code.
+//! Applies, builds and tests each mutant in turn.
+//!
+//! A *detector* is a test that is expected to catch a mutant. All detectors must first pass on the
+//! unmodified code.
 
 use std::{
     collections::BTreeMap,

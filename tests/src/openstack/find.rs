@@ -103,8 +103,8 @@ impl OpenStack {
     /// Tries to delete each object, and continues after errors. An object that is still in use
     /// cannot be deleted yet, so the caller retries.
     ///
-    /// Returns a hint for the caller's timeout message. The hint is the last request's error, or
-    /// the last object's name if that request succeeded.
+    /// Returns a description of the last object for the caller's timeout message: the error if its
+    /// delete failed, and its name otherwise.
     async fn delete_all(&self, found: &[FoundObject]) -> String {
         let mut remaining = String::new();
         for FoundObject { kind, id, name } in found {

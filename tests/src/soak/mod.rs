@@ -114,7 +114,7 @@ pub struct SoakReport {
     pub seconds: u64,
     /// Number of stack changes that were committed and converged.
     pub changes: u64,
-    /// Number of resources created, updated or deleted by the changes counted in `changes`.
+    /// Total number of resources that the stack changes created, updated or deleted.
     pub resources: u64,
     /// Index of the last Raft log entry.
     pub log_index: u64,

@@ -18,7 +18,8 @@ pub trait Observation {
     /// The value that is returned once the condition holds.
     type Value;
 
-    /// Returns the value, or a description of the current state for the timeout message.
+    /// Returns `Ok` with the value if the awaited condition holds. Otherwise returns `Err` with a
+    /// description of the current state, for the timeout message.
     fn into_result(self) -> Result<Self::Value, String>;
 }
 

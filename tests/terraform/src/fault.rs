@@ -99,8 +99,8 @@ pub(crate) fn forces_replacement(planned: &Value) -> bool {
     is_switched_on(planned, "replace")
 }
 
-/// Returns whether `fault: forget_place` is active. While `while_file` exists, reads then omit
-/// `place`, so that every plan requires a replacement.
+/// Returns whether `fault: forget_place` is set and `while_file` exists. In that case, the provider
+/// omits `place` from read results, so that every plan requires a replacement.
 pub(crate) fn forgets_place(state: &Value) -> bool {
     is_switched_on(state, "forget_place")
 }

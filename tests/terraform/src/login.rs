@@ -39,8 +39,8 @@ pub(crate) fn remember_token(schemas: &ProviderSchema, request: &ConfigureReques
     *TOKEN.lock().unwrap_or_else(PoisonError::into_inner) = token.unwrap_or_default().to_owned();
 }
 
-/// Fails if the provider is configured with a token that has expired. Like some real providers,
-/// the message quotes the token.
+/// Fails if the provider is configured with an expired token. The error message includes the token,
+/// to imitate some real providers.
 pub(crate) fn check_token() -> Result<(), String> {
     let token = TOKEN.lock().unwrap_or_else(PoisonError::into_inner);
     match token.strip_prefix(PREFIX).and_then(|it| it.split_once(':')) {

@@ -33,8 +33,8 @@ fn up(cluster: &Cluster, stack: &str, names: &[&str], flags: &[&str]) {
         .ok(&[&["up", stack, "-f", template], flags].concat());
 }
 
-/// Returns a template whose command blocks until the test creates a gate file, and then creates its
-/// own file.
+/// Returns a template with a command that waits for the test to create the file `gate`. The command
+/// then creates the file `late`.
 fn gated_template(objects_dir: &Path) -> String {
     let objects_dir = objects_dir.to_str().expect("a UTF-8 path");
     let create = format!(
@@ -355,7 +355,7 @@ fn recovery_is_rejected_while_original_cluster_is_healthy() {
         rejected.err
     );
 
-    // Restore a backup and start the restored member at the address of the last member.
+    // Restore a backup into a new data directory, and restart member 4 from that directory.
     let fresh = cluster.dir().join("restored");
     let fresh_path = fresh.to_str().expect("a UTF-8 path").to_owned();
     let restore = ["cluster", "restore", backup, "--data-dir", &fresh_path];

@@ -18,10 +18,10 @@ use serde_json::json;
 
 const STACK: &str = "s";
 
-/// Name of the resource under test, which must end in an odd digit.
+/// Name of the resource under test.
 ///
-/// The template generator configures a lookup by name only for such resources. A restored cluster
-/// needs that lookup to find and adopt the existing object.
+/// A restored cluster can adopt the existing object only by looking it up by name. The template
+/// generator enables that lookup only for names that end in an odd digit.
 const RESOURCE: &str = "r1";
 
 struct Fixture {
@@ -112,10 +112,9 @@ async fn adopted_object_that_needs_replacement_is_marked() {
     let mut fixture = Fixture::start();
     let anneal = fixture.cluster.anneal();
 
-    // Take a backup that knows the instance but not its object. To do so, make all creates fail
-    // until the backup is taken, and let the create succeed afterwards. The restored cluster later
-    // finds the object by its ownership tag and adopts it, although the object no longer matches
-    // the template.
+    // Take a backup after the instance is recorded but before its object exists, by making all
+    // creates fail until then. The restored cluster later finds the object by its ownership tag and
+    // adopts it, although the object no longer matches the template.
     let throttled = Behaviour {
         throttle: 1_000,
         ..Behaviour::reliable()

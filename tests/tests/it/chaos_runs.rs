@@ -15,8 +15,8 @@ use tokio::sync::Semaphore;
 /// more runs than cores, leases keep expiring and the runs take longer than they would in sequence.
 static CONCURRENT_RUNS: Semaphore = Semaphore::const_new(2);
 
-/// Number of writes that each client sends in each of a fault's three phases: while the fault is
-/// injected, while it is active, and during recovery.
+/// Number of writes per client in each phase of a fault: when the fault starts, while it lasts, and
+/// during recovery.
 const WRITES_PER_STEP: u32 = 1;
 
 /// Runs a chaos test that injects each of `faults` once. The faults in `as_root` are added if the
@@ -70,8 +70,8 @@ async fn short_run(
         );
     }
     let all = report.all_operations();
-    // Even a slow machine reaches this count. The run waits for 8 more acknowledged writes at least
-    // three times, so at least 24 writes succeed.
+    // Even a slow machine reaches this count, because the run waits for at least three rounds of 8
+    // acknowledged writes.
     assert!(all.ok > 20, "too few successful operations\n{report}");
     assert!(report.ruling.linear > stacks, "{report}");
     let deletions = &report.ruling.deletions;

@@ -9,7 +9,8 @@ use serde_json::{Value, json};
 
 const ALL_ACTIONS: [&str; 5] = ["CREATE", "UPDATE", "SUSPEND", "RESUME", "DELETE"];
 
-/// A member and its cloud. The stack `s` holds the resource `server`.
+/// A single-member cluster connected to a fake OpenStack. The tests use the resource `server` in
+/// the stack `s`.
 struct World {
     cloud: OpenStack,
     cluster: Cluster,

@@ -23,8 +23,8 @@ const POINTS: [&str; 6] = [
 
 /// Returns how many hits of the failpoint `point` to ignore before panicking.
 ///
-/// Returns 0 for the failpoints on saving a Raft vote. A single-member cluster saves its vote only
-/// once, at startup, so no second hit would occur.
+/// The `vote*` failpoints must panic on the first hit, because a single-member cluster saves its
+/// Raft vote only once, at startup.
 fn hits_before_panic(point: &str) -> u32 {
     if point.starts_with("vote") { 0 } else { 6 }
 }

@@ -251,9 +251,9 @@ fn forced_delete_removes_plain_files_of_its_own_stack() {
     resources["file"]["depends_on"] = json!("top");
     resources["top"] = forced_directory(&top);
     up(&cluster, "site", resources);
-    // Check that deleting the old directory also deletes the file inside it. Move `top` elsewhere,
-    // but keep the file declared at its old path, so that Anneal does not delete the file
-    // separately.
+    // Changing the path of the directory `top` deletes the old directory, which must also remove
+    // the file inside. The file stays declared at its old path, so that Anneal does not delete the
+    // file separately.
     let mut remaining = file(&top.join("page"), "text");
     remaining["top"] = forced_directory(&cluster.dir().join("elsewhere"));
     remaining["file"]["drift"] = json!("report");

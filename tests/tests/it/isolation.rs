@@ -277,9 +277,9 @@ fn submission_is_not_sent_again_after_the_leader_died_compiling_it() {
 #[test]
 fn submission_is_sent_again_after_a_failure_that_it_cannot_have_caused() {
     let runtime = Runtime::new().unwrap();
-    // The member at `offset` receives the request, and the member at `victim` gets `signal`. For
-    // both, 0 is the leader and 1 is a follower. So either the leader shuts down or freezes, or the
-    // follower that forwarded the request is killed.
+    // `offset` is the member that receives the request, and `victim` is the member that gets
+    // `signal` (0 is the leader, 1 is a follower). The first three cases stop or freeze the leader.
+    // The last case kills the follower that forwarded the request.
     for (offset, victim, signal) in [
         (0, 0, Signal::TERM),
         (0, 0, Signal::STOP),

@@ -248,9 +248,9 @@ fn cleanly_stopped_directory_is_unchanged_and_still_works() {
             assert_eq!(&updated.expect("an update")["revision"], old, "{stack}");
         }
 
-        // Under the earlier release, a removal policy and a scaling signal changed the members of
-        // the resource groups in the stack `pools`. Resubmitting the template must keep those
-        // members, so the revision must not change.
+        // The stack `pools` has resource groups that were resized under the earlier release, by a
+        // removal policy and a scaling signal. Resubmitting the template must not undo that
+        // resizing, so no new revision may be created.
         if let Some(old) = recording.recorded_output.get("default/pools") {
             let updated = anneal.json(&["stack", "update", "pools", "--keep"]);
             let revision = &updated.expect("an update")["revision"];
@@ -325,11 +325,10 @@ fn killed_directory_finishes_work_without_loss_or_duplicates() {
     });
 }
 
-/// Recreates the objects that existed when an earlier release's member was killed and its data
-/// directory was saved.
+/// Recreates the objects that the saved state lists as present.
 ///
-/// Creates each object that the saved state lists as present. Creates that were still running are
-/// assumed to have had no effect.
+/// The state was saved after killing a member of an earlier release. Any create that was still
+/// running at that point is assumed to have had no effect.
 fn reconstruct_objects(recording: &mut Recording, objects: &ObjectDirectory) {
     let short = ["--engine-heartbeat", "300ms", "--engine-lease", "1s"];
     let anneal = recording.start(&[&["--capacity", "0"], &short[..]].concat());

@@ -66,7 +66,7 @@ impl RestService {
         edit(objects.entry((String::new(), path.to_owned())).or_default());
     }
 
-    /// Deletes all objects whose path starts with `prefix` at the same moment.
+    /// Atomically deletes all objects whose path starts with `prefix`.
     pub(crate) fn remove(&self, prefix: &str) {
         let mut objects = self.objects.lock().expect("not poisoned");
         objects.retain(|(_, path), _| !path.starts_with(prefix));

@@ -17,7 +17,8 @@ fn restore(cluster: &mut Cluster, data_dir: &str, flags: &[&str]) -> String {
     output
 }
 
-/// Waits until `whoami` fails with `expected_error`, or succeeds if `expected_error` is empty.
+/// Polls `whoami` until it fails with `expected_error`. If `expected_error` is empty, polls until
+/// the command succeeds.
 fn wait_for_whoami(anneal: &Anneal, expected_error: &str) {
     eventually("the member answers as expected", TEST_TIMEOUT, || {
         let result = anneal.run(&["whoami"]);

@@ -59,9 +59,9 @@ fn leader_restarted_from_stale_directory_loses_no_writes() {
         }
     });
     if rejoined {
-        // Check that the old leader has really recovered the acknowledged write. Kill the third
-        // member, which is the only other member that has the write. The indexes sum to 3, so the
-        // subtraction gives its index.
+        // Kill the member that is neither `leader` nor `lagging`. That member has the only other
+        // copy of the acknowledged write, so the write survives only if the old leader has really
+        // recovered it.
         cluster.members[3 - leader - lagging].kill();
     }
 

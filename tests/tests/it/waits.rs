@@ -24,7 +24,8 @@ fn with_client(test: impl AsyncFnOnce(&Client)) {
     });
 }
 
-/// Starts a flow whose output is the result of the resource `last`.
+/// Submits `resources` as a workflow stack and returns a handle to it. The stack's output is the
+/// result of the resource `last`.
 async fn start(client: &Client, resources: Value) -> FlowHandle {
     let template = json!({
         "heat_template_version": "2021-04-16",

@@ -256,8 +256,8 @@ fn worker_finishes_running_calls_before_shutdown() {
     });
     fs::write(shop.path("go"), "").expect("a file");
     worker.shut_down();
-    // The stack can converge only if the worker reported its result before exiting. Otherwise
-    // Anneal would need a worker to check whether the invoice exists, and no worker is running.
+    // Convergence proves that the worker reported its result before exiting. A lost result would
+    // require a probe, and no worker is left to run the probe.
     shop.wait_until_converged();
     assert_eq!(shop.journal(), ["made bill"]);
 }

@@ -24,8 +24,8 @@ pub struct Settings {
     pub learners: usize,
     /// Number of stacks, each with its own client.
     pub stacks: usize,
-    /// Limits each client to this many writes in each of a fault's three steps: injection, waiting
-    /// and recovery.
+    /// Maximum number of writes per client in each phase of a fault (injection, waiting and
+    /// recovery).
     ///
     /// If `None`, clients write continuously, and a fault-free period precedes each fault. Some
     /// faults require `None`, because they need steady writes to reach a failpoint or a disk error.
@@ -41,8 +41,8 @@ pub struct Settings {
     /// Path to the released binary. If set, members start on that build and are upgraded to the
     /// current build.
     pub released: Option<PathBuf>,
-    /// The image and flavor to use in the OpenStack cloud configured in the environment. If `None`,
-    /// the run starts a fake cloud.
+    /// If set, the run uses the real OpenStack cloud named by the environment variables, and
+    /// creates servers with this image and flavor. If `None`, the run starts a fake cloud.
     pub openstack: Option<ServerSpec>,
     /// Names of the faults to inject. If empty, all applicable faults are injected.
     pub only: Vec<String>,
@@ -160,8 +160,8 @@ impl Settings {
 
     /// Returns the timeout for a step that normally finishes within `limit`.
     ///
-    /// Runs that set `writes_per_step` must pass on arbitrarily slow machines. They use the much
-    /// longer `HANG_GUARD` instead, which only a hang exceeds.
+    /// If `writes_per_step` is set, the run must pass on arbitrarily slow machines. The timeout is
+    /// then the much longer `HANG_GUARD`, which only a hang exceeds.
     pub(in crate::chaos) fn time_limit(&self, limit: Duration) -> Duration {
         match self.writes_per_step {
             Some(_) => HANG_GUARD,
@@ -183,9 +183,8 @@ impl Settings {
         self.election_max_ms() + SLACK_MS
     }
 
-    /// Returns how soon after a member fails the cluster must probe and reassign that member's
-    /// actions, in milliseconds. Set `led` if the member was the leader, which adds time for an
-    /// election.
+    /// Returns the time allowed for probing and reassigning a failed member's actions, in
+    /// milliseconds. Set `led` if the member was the leader, which adds time for an election.
     pub(in crate::chaos) fn engine_bound_ms(&self, led: bool) -> u64 {
         let election_ms = if led { self.election_max_ms() } else { 0 };
         self.lease_ms + self.margin_ms() + SLACK_MS + election_ms

@@ -1,4 +1,5 @@
-//! Tests that the audit reports deletions without consent, and accepts each justification.
+//! Tests that the audit reports deletions without consent, and accepts each kind of permitted
+//! deletion.
 
 use super::*;
 use crate::{
@@ -31,7 +32,8 @@ fn converged(index: u64) -> Event {
     }
 }
 
-/// Returns the justification of the journal's only deletion, or `"violation"`.
+/// Audits a journal with exactly one deletion. Returns why the deletion was permitted, or
+/// `"violation"`.
 fn verdict(journal: &[Record], consents: &[Consent], events: &[Event]) -> &'static str {
     let audit = audit_deletions(journal, consents, events);
     let violations = audit.violations.iter().map(|_| "violation");

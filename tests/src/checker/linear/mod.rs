@@ -66,8 +66,8 @@ pub(super) mod register {
         Added(u64),
     }
 
-    /// A model of a single integer that can be read and written. To test state changes that no
-    /// operation causes, the value 13 may turn into 0 at any time.
+    /// A model of a single integer that can be read and written. To test spontaneous state changes,
+    /// the value 13 may turn into 0 at any time.
     pub(crate) struct Register;
 
     impl Model for Register {

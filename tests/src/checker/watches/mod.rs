@@ -153,7 +153,8 @@ pub fn all_events(recordings: &[Recording]) -> BTreeMap<EventPosition, &Event> {
     events.map(|event| (event.position(), event)).collect()
 }
 
-/// Checks each recording on its own, and against all other recordings.
+/// Checks that each recorded watch stream is valid on its own and consistent with the other
+/// streams.
 pub fn watch_violations(recordings: &[Recording]) -> Vec<String> {
     let mut violations = Vec::new();
     let mut union: BTreeMap<EventPosition, (&Event, &Recording)> = BTreeMap::new();
@@ -178,7 +179,9 @@ pub fn watch_violations(recordings: &[Recording]) -> Vec<String> {
 }
 
 /// Reports events that are duplicated, out of log order, or not after the watch's start position.
-/// Also reports an event that arrives after a progress message has declared its log index complete.
+///
+/// A progress message promises that all events up to a log index have been sent. An event that
+/// breaks this promise is reported too.
 fn out_of_order(recording: &Recording) -> Vec<String> {
     let mut violations = Vec::new();
     let mut last = match recording.start {
@@ -235,8 +238,8 @@ fn gaps(
         Scope::All => None,
         Scope::Named(_) => match recording.events().next() {
             Some(event) => Some(event.stack_id),
-            // Finding gaps requires the watched stack's id, but the watch specifies only a name.
-            // With no event to supply the id, skip the check.
+            // Checking for missing events requires the stack's id, but the watch specifies only a
+            // name. Without an event to supply the id, skip the check.
             None => return Vec::new(),
         },
     };
@@ -265,7 +268,7 @@ fn gaps(
     findings.collect()
 }
 
-/// Returns whether a namespace-wide watch received every event at log index `index`.
+/// Returns whether any namespace-wide watch covers all events produced by the log entry `index`.
 pub fn is_covered(recordings: &[Recording], index: u64) -> bool {
     let covers = |recording: &Recording| {
         let Some((begins, ends)) = recording.covered_range() else {

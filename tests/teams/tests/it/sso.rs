@@ -76,7 +76,7 @@ impl Fixture {
     }
 }
 
-/// Waits for a complete line that contains `text`, and returns the line from that position.
+/// Waits for a complete line that contains `text`. Returns `text` and the rest of that line.
 fn wait_for_output(process: &Daemon, text: &str) -> String {
     eventually(&format!("the process prints {text}"), TEST_TIMEOUT, || {
         let log = process.log();

@@ -285,8 +285,8 @@ fn unauthorized_invalid_and_redirected_webhooks_are_rejected() {
     assert_fails(&team, "webhook list --namespace other", "viewer");
 
     // Check that a webhook cannot call the member's own API with the privileges of the Unix user
-    // who runs the member. The request must get a 401. If it were authenticated, it would find the
-    // stack `shop` and get a redirect.
+    // who runs the member. The stack `shop` exists, so an authenticated request to this URL would
+    // get a redirect instead of the expected 401.
     create_stack(&cluster, "shop");
     add(
         &cluster,

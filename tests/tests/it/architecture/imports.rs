@@ -114,8 +114,8 @@ impl Collector<'_> {
         }
     }
 
-    /// Records `path` as a reference from the current top-level module, if the path reaches the
-    /// crate root through `crate::` or enough `super::` segments.
+    /// Records that the current top-level module depends on the item that `path` names. Ignores
+    /// paths that do not reach the crate root through `crate::` or enough `super::` segments.
     fn record(&mut self, path: &[String]) {
         let Some(from) = self.scope.module.first() else {
             return;

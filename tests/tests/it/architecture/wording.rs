@@ -38,8 +38,8 @@ const HOUSE_WORDS: Limit = Limit {
     unit: "lines",
 };
 
-/// A group of files, such as a crate, needs more than this many words of prose. With fewer words,
-/// rates such as vague words per 1,000 are not meaningful.
+/// Minimum sample size for a group of files, such as a crate. Rates such as vague words per 1,000
+/// are meaningful only above this many words of prose.
 const MIN_SAMPLE_WORDS: usize = 500;
 
 /// Maximum number of offending lines that the failure message prints for each group of files and
@@ -208,8 +208,10 @@ fn is_markdown(path: &Path) -> bool {
     path.extension().is_some_and(|extension| extension == "md")
 }
 
-/// Returns the group whose wording statistics include the file: normally its crate. Markdown files
-/// form one group, and files outside any crate form another.
+/// Returns the name of the group that `path` belongs to. Wording statistics are computed per group.
+///
+/// Each crate is a group. All Markdown files form one more group, and files outside any crate form
+/// another.
 fn group_of<'a>(path: &Path, crates: &'a [Crate]) -> &'a str {
     if is_markdown(path) {
         return "Markdown files";

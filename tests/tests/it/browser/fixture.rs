@@ -110,9 +110,9 @@ impl BrowserFixture {
 
     /// Creates a stack with two replacements that wait for approval.
     ///
-    /// Applies the `PORT` template, deletes the file of `port` outside Anneal, and runs a drift
-    /// check. Recreating `port` changes its id, which forces the replacement of the directories
-    /// `data-p1` and `logs-p1`.
+    /// Applies the `PORT` template, in which a file named `port` simulates a network port. Then
+    /// deletes that file outside Anneal and runs a drift check. The recreated port has a new id,
+    /// which forces the replacement of the directories `data-p1` and `logs-p1`.
     pub(crate) fn declare_held(&self, name: &str) {
         self.declare(&format!("up {name}"), PORT);
         fs::remove_file(self.cluster.dir().join("port")).expect("the port should exist");

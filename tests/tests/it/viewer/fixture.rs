@@ -194,8 +194,8 @@ pub(super) struct Fixture {
     /// The resources of [`STACK`].
     pub(super) resources: Vec<String>,
     pub(super) deleted_stack_id: u64,
-    /// The id of a review, which is a plan that waits for approval. The plan would change the
-    /// secrets of [`STACK`] back to their earlier values.
+    /// The id of a pending review. If approved and applied, its plan would change the secrets of
+    /// [`STACK`] back to their earlier values.
     pub(super) review_id: String,
 }
 
@@ -307,9 +307,10 @@ impl Fixture {
         }
     }
 
-    /// Creates a Heat software deployment from the software config that contains a secret. The Heat
-    /// API copies the config, and so the secret, into a new stack. Then sends an update of the
-    /// deployment that omits the config.
+    /// Creates a Heat software deployment from the software config that contains a secret, then
+    /// updates the deployment without naming the config.
+    ///
+    /// Creating the deployment copies the config, including the secret, into a new stack.
     async fn deploy_secret_config(&self) {
         let call = async |method: &str, path: &str, body: Value| {
             let path = format!("/v1/default/{path}");

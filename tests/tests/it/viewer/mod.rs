@@ -89,9 +89,8 @@ async fn no_call_gives_a_viewer_a_secret() {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn text_older_than_the_searched_revisions_is_withheld_from_viewers() {
-    /// Number of revisions to create. To find the secrets that need redaction, a member examines
-    /// only a limited number of a stack's revisions. This value tests a history longer than that
-    /// limit.
+    /// Number of revisions to create. Exceeds the number of revisions that a member searches for
+    /// secrets to redact.
     const REVISIONS: usize = 102;
     let template = "heat_template_version: 2021-04-16
 parameters: {password: {type: string, hidden: true}, count: {type: number, default: 0}}

@@ -226,9 +226,8 @@ fn every_rule_applies_to_templates_from_grpc_heat_and_the_ui() {
             let show = format!("stack show {name} --namespace {namespace}");
             wait_for_output(&site.project, &show, "converged");
         }
-        // Switch back to the restrictive policy, which stops background drift checks of the stacks
-        // just created. Their reads would fail the next test case, which asserts that no provider
-        // is called.
+        // Switch back to the restrictive policy to stop background drift checks of the new stacks.
+        // Drift checks call providers, and the next test case asserts that no provider is called.
         let freeze = format!("namespace set {namespace} --preset restricted");
         run(&site.project, &freeze);
     }

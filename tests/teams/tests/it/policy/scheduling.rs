@@ -49,8 +49,9 @@ fn actions_reads_and_plans_run_only_in_the_pool() {
     let log = project.read("log");
     assert!(log.lines().count() >= 12, "{log}");
     assert!(log.lines().all(|line| line == "blue"), "{log}");
-    // Check that a Terraform configuration also works under the pool restriction. This
-    // configuration has a provisioner, so its actions must run on the host that computed the plan.
+    // Check that a Terraform configuration also works when the namespace is restricted to a pool of
+    // engines. This configuration has a provisioner, so its actions must run on the host that
+    // computed the plan.
     project.apply();
 }
 

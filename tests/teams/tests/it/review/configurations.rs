@@ -53,8 +53,8 @@ fn configuration_is_replaced_and_destroyed_only_through_a_review() {
     ));
     assert_eq!(ann.json("stack outputs app")["zone"], "south");
 
-    // Applying a review with different variables must fail as stale. Here, the approved plan uses
-    // the default value of `size`, and the apply overrides that value.
+    // An approved plan must be rejected as stale if it is applied with different variables. Here,
+    // the plan uses the default value of `size`, and the apply overrides that value.
     let id = ann.request("app --var zone=south --var session=x");
     ben.ok(&format!("review approve {id} --yes"));
     ann.fails(

@@ -68,8 +68,9 @@ output "traced" {{ value = local.roles }}
         assert!(compact.contains(expected), "{expected} in {template}");
     }
 
-    // The table's `place` is a literal that happens to equal the role's id. Check that the import
-    // did not mistake the literal for a reference: replacing the role must not replace the table.
+    // The `place` property of `table` is a literal that happens to equal the id of `role`. The
+    // import must not mistake the literal for a reference. To check this, replace `role` and verify
+    // that `table` is not replaced.
     let changed = template.replace("name: orders", "name: orders\n      place: elsewhere");
     fs::write(fixture.in_dir("moved.yaml"), changed).unwrap();
     anneal.ok(&["up", "moved.yaml"]);

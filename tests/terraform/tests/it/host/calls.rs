@@ -125,8 +125,8 @@ async fn injected_faults_have_expected_effects() {
         .connect(&fixture.host(), &fixture.provider(&[]))
         .await;
     let types = SchemaCodec::fetch(&client).await;
-    // Each case is `(fault, (returns an error, returns a state, objects created))`. The object
-    // count is cumulative over the cases.
+    // For each fault, the expected values are: whether the call returns an error, whether it
+    // returns a state, and the total number of objects created so far.
     let faults = [
         ("fail_before", (true, false, 0)),
         ("fail_after", (true, true, 1)),

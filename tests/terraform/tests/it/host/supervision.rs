@@ -12,13 +12,14 @@ use serde_json::{Value as Json, json};
 
 use super::fixture::{PluginFixture, SchemaCodec, kill};
 
-/// Returns a configuration whose create blocks before taking effect, for as long as `file` exists.
+/// Returns a resource configuration that makes the provider wait until `file` is removed before
+/// creating the object.
 fn blocked_config(file: &Path) -> Json {
     json!({"name": "slow", "fault": "wait", "while_file": file})
 }
 
-/// Returns a configuration whose create takes effect but does not respond for as long as `file`
-/// exists.
+/// Returns a resource configuration that makes the provider create the object, then wait until
+/// `file` is removed before responding.
 fn hanging_config(file: &Path) -> Json {
     json!({"name": "slow", "fault": "hang", "while_file": file})
 }

@@ -153,9 +153,9 @@ fn lost_create_is_attributed_to_its_original_region() {
     anneal.ok(&[&update[..], &file].concat());
     fs::remove_file(&wait).expect("failed to remove the wait file");
     fixture.wait_for_convergence("stack");
-    // After the restart, Anneal reads the result of the interrupted create. That read races with
-    // the update that changes the region. If the update came first, the object has already been
-    // replaced. If the read came first, the replacement still needs a drift check and an approval.
+    // After the restart, recovery of the interrupted create races with the region update. If the
+    // update won, the object has already been replaced. Otherwise, only a drift check detects the
+    // wrong region, and the resulting replacement needs approval.
     if fixture.created().len() == 1 {
         approve_move_to_new_region(&fixture);
     }

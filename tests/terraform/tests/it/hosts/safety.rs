@@ -103,9 +103,8 @@ fn object_with_the_same_name_in_another_account_is_not_updated_or_deleted() {
     let (fixture, mode) = fixture_with_mode(&[]);
     let anneal = fixture.anneal();
     fs::write(&mode, "account=111").unwrap();
-    // Create the object and then update it, so that Anneal learns which account owns it. The
-    // account is part of the object's ARN. The test provider returns the ARN only on a refresh, so
-    // a create alone does not store it.
+    // Anneal learns the object's account from its ARN, which the test provider returns only on a
+    // refresh. A create does not refresh the object but an update does, so perform both.
     for value in [1, 2] {
         declare(&fixture, value);
         anneal.ok(UP);

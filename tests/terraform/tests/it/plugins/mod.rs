@@ -85,7 +85,7 @@ impl Workspace {
         plugins
     }
 
-    /// Returns the process id of each call whose method contains `method`.
+    /// Returns the provider's process id for each recorded call whose RPC name contains `method`.
     fn calls(&self, method: &str) -> Vec<u32> {
         let calls = fs::read_to_string(self.path("calls")).unwrap_or_default();
         let calls = calls.lines().filter_map(|line| line.split_once(' '));
