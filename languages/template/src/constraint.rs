@@ -180,9 +180,9 @@ fn is_allowed(value: &Value, allowed: &[serde_json::Value]) -> bool {
                     (Value::Number(_), Value::Text(text)) => parse_number(text)
                         .is_some_and(|number| python_eq(value, &Value::Number(number))),
                     (Value::Bool(flag), Value::Text(text)) => parse_bool(text) == Some(*flag),
-                    // YAML parses an unquoted `yes` as a boolean. The allowed list keeps the
-                    // boolean, whereas a string value converts it to `True`, so the two forms must
-                    // match.
+                    // YAML parses an unquoted `yes` as a boolean. As the value of a string
+                    // parameter, `yes` ends up as `"True"`, but in `allowed_values` it stays
+                    // `true`. Treat the two as equal.
                     (Value::Text(text), Value::Bool(flag)) => {
                         *text == if *flag { "True" } else { "False" }
                     }

@@ -23,7 +23,7 @@ const SECTIONS: &[&str] = &[
     "parameter_merge_strategies",
 ];
 
-/// Heat's sections that have no effect, each with the reason.
+/// The sections of a Heat environment file that Anneal ignores, each with the reason.
 const IGNORED_SECTIONS: &[(&str, &str)] = &[
     (
         "encrypted_param_names",
@@ -40,8 +40,9 @@ const IGNORED_SECTIONS: &[(&str, &str)] = &[
 pub(crate) struct Environment {
     pub(crate) parameters: BTreeMap<String, SuppliedValue>,
     pub(crate) defaults: BTreeMap<String, SuppliedValue>,
-    /// The parameter names from the first environment that sets any. Heat rejects undeclared
-    /// parameters in that environment, but not in later environments (see `remove_undeclared`).
+    /// The names in the first non-empty `parameters` section among the environments. Heat rejects
+    /// undeclared parameters in that environment, but not in later environments (see
+    /// `remove_undeclared`).
     first_names: BTreeSet<String>,
     /// Values from earlier environments that must be merged with later values instead of being
     /// overwritten.
@@ -101,7 +102,8 @@ impl Environment {
         }
     }
 
-    /// Adds the values of a section, and records the earlier values that must be merged with them.
+    /// Adds the values of a `parameters` or `parameter_defaults` section. If a parameter already
+    /// has a value that must be merged, saves the old value for `merge_values`.
     fn add_values(
         &mut self,
         section: Entry<'_>,
@@ -152,15 +154,15 @@ impl Environment {
 
     /// Drops values for undeclared parameters, with a warning, wherever Heat would ignore them.
     ///
-    /// Heat rejects an undeclared parameter in only one source: the explicitly passed values or, if
-    /// there are none, the first environment. Values from that source are kept, so that they cause
-    /// an error later.
+    /// Heat checks only the explicitly passed values or, if there are none, the first environment.
+    /// Undeclared parameters in the checked values are kept, so that they cause an error later.
     pub(crate) fn remove_undeclared(
         &mut self,
         declared: &[Declaration],
         collector: &mut Collector,
     ) {
-        /// Maximum number of warnings with a suggestion, which is costly to find.
+        /// Maximum number of warnings that suggest a similar name. Finding a suggestion is
+        /// expensive.
         const MAX_SUGGESTIONS: usize = 20;
         let known: BTreeSet<&str> = declared.iter().map(|it| it.name.as_str()).collect();
         let has_explicit = self.parameters.values().any(|it| it.position.is_none());
@@ -190,8 +192,8 @@ impl Environment {
 
     /// Merges the values of the declared parameters according to their types and merge strategies.
     pub(crate) fn merge_values(&mut self, declared: &[Declaration], collector: &mut Collector) {
-        // The target already holds the value from the last environment. Go backwards through the
-        // earlier environments, and merge each value in front of the result so far.
+        // Each parameter currently holds the value from the last environment. Merge in the earlier
+        // values in reverse order: `merge(a, merge(b, c))`.
         for earlier in std::mem::take(&mut self.earlier).into_iter().rev() {
             let name = &earlier.parameter;
             let Some(declared) = declared.iter().find(|declared| declared.name == *name) else {

@@ -1,16 +1,20 @@
-//! Skips the parts of an expansion that are unchanged since an earlier compilation.
+//! Implements incremental compilation, which skips the unchanged parts of a stack.
 //!
-//! A *block* is a run of group members, or the contents of a nested template without composites.
-//! Blocks never overlap. The resources of a block are determined by three things:
+//! The unit of skipping is a *block*: either a range of group members, or a nested template that
+//! contains no further templates or groups. Blocks never overlap.
 //!
-//! 1. The block's *key* and files, which cover everything that is known before the expansion.
-//! 2. The block's *context*: the changes that later passes make on behalf of the rest of the stack.
-//!    These are inherited settings, requested attributes and implicit dependencies.
-//! 3. The depths of the block's dependencies, which determine the order of the resources.
+//! Three things determine a block's compiled resources:
 //!
-//! A block with an unchanged key is skipped, and its [`Summary`] stands in for its resources in the
-//! later passes. The context and the depths are compared at the end. If they differ, the block is
-//! *stale*, and the compilation is repeated without skipping that block.
+//! 1. The inputs known before the block is expanded. The block's *key* is a digest of these inputs.
+//!    Included files are compared separately.
+//! 2. Changes made by later compiler passes: inherited settings, attributes that other resources
+//!    reference, and implicit dependencies. The block's *context* is a digest of these changes.
+//! 3. The *depth* of each dependency, which is the length of its longest dependency chain. Depths
+//!    determine the order of the resources.
+//!
+//! Only the first can be checked up front. If the inputs are unchanged, the block is skipped, and
+//! later passes use its saved [`Summary`]. The other two are checked at the end. If either changed,
+//! the block is *stale*, and the compilation is repeated without skipping that block.
 //!
 //! **A pass that reads or changes the resources of other templates must account for skipped
 //! blocks**, or else call [`Blocks::reject_all`].

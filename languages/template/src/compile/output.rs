@@ -1,7 +1,7 @@
 //! Compiles the `outputs` section.
 //!
-//! Heat evaluates an output only when the output is read. An evaluation error is therefore a
-//! warning at submission, and becomes the output's error.
+//! Heat evaluates an output only when the output is read. To match, an evaluation error causes only
+//! a warning when the template is submitted. Reading the output then returns the error.
 
 use anneal_definition::problem::{Collector, SourceId, WithdrawnError};
 use anneal_definition::value::Value;
@@ -121,11 +121,11 @@ pub(crate) fn compile<'a>(
     })
 }
 
-/// Lets a template compile although an output has `errors`. Reports the errors as warnings, and
-/// returns an expression that fails with the first error when the output is read.
+/// Downgrades an output's `errors` to warnings, so that the template still compiles. Returns an
+/// expression that fails with the first error when the output is read.
 ///
-/// If `is_fatal` accepts any error, reports all of them as errors instead and returns `None`. Also
-/// returns `None` if `errors` is empty.
+/// If `is_fatal` returns `true` for any error, reports all errors unchanged and returns `None`.
+/// Also returns `None` if `errors` is empty.
 fn defer_errors(
     errors: &[WithdrawnError],
     is_fatal: &dyn Fn(&Problem) -> bool,

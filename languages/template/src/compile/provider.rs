@@ -2,14 +2,15 @@
 //! of each resource. This module does not depend on any specific provider.
 //!
 //! Each configuration is split in two. The public part is stored in every resource that uses the
-//! provider, so switching to another cloud changes those resources. The secret part is stored in a
-//! hidden stack parameter. That parameter's name depends only on the public part, so rotating a
-//! password changes no resource.
+//! provider, so switching to another cloud changes those resources.
+//!
+//! The secret part is stored in a hidden stack parameter. That parameter's name depends only on the
+//! public part, so rotating a password changes no resource.
 //!
 //! The [`computed`] module handles settings that reference resources.
 //!
 //! [`Delegated`] credentials let the cluster act for a user. They are added to the secrets of every
-//! provider with a matching `source`, even if the template declares no such provider.
+//! provider with a matching `source`. If no declared provider matches, one is added.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,7 +52,7 @@ const KEYS: &[&str] = &["source", "version", "config"];
 /// Number of hex digits of the digest in the name of the hidden parameter that stores a provider's
 /// secrets.
 const DIGEST_CHARACTERS: usize = 32;
-/// The `source` of the providers for which a nested stack can select a region. The region is set
+/// A nested stack can select a region only for providers with this `source`. The region is set
 /// under the configuration key `REGION`.
 const CLOUD: &str = "openstack";
 const REGION: &str = "region_name";
@@ -144,14 +145,13 @@ struct ProviderReader<'a> {
 
 impl ProviderReader<'_> {
     /// Ensures that a provider exists to receive the user's delegated credentials. If no declared
-    /// provider has the `source` that the credentials are for, adds such a provider with an empty
-    /// configuration.
+    /// provider has a matching `source`, adds one with an empty configuration.
     fn add_undeclared(&self, providers: &mut Providers) {
         let Some(Delegated { source, .. }) = self.delegated else {
             return;
         };
-        // Add a provider only if none is declared with this `source`. An invalid declaration
-        // (`None`) counts as a match, because it may have been meant for this source.
+        // Add a provider only if none is declared with this `source`. Also add nothing if any
+        // declaration is invalid (`None`), because its `source` is unknown and might match.
         let mut declared = providers.by_name.values();
         if !declared.any(|found| found.as_ref().is_none_or(|found| found.source == *source)) {
             let empty = (Value::Map(Entries::new()), Map::new());
@@ -237,9 +237,9 @@ impl ProviderReader<'_> {
         let source = provider.value.get("source").and_then(NodeRef::text);
         match source.is_some_and(is_address) {
             false => Some("the configuration of a built-in provider"),
-            // Allow a plugin's configuration to reference resources, provided that resource names
-            // are in scope. They are in scope only if the `providers` section is known to contain
-            // such references.
+            // A plugin's configuration may reference resources. The caller supplies the resource
+            // names only if an earlier scan of `providers` found a reference, so without names the
+            // configuration must be constant.
             true if self.scope.neighbours.names().next().is_some() => None,
             true => Some("a provider configuration"),
         }
@@ -566,9 +566,8 @@ impl Providers {
     pub(crate) fn add_to_key(&self, key: &mut Hasher) {
         for (name, provider) in &self.by_name {
             let Some(it) = provider else { continue };
-            // The plugin choice is stored in the same map as the secrets. Hash the plugin, because
-            // it determines the resource schemas. Skip the actual secrets, which affect no resource
-            // definition.
+            // `secrets` also records which plugin to use. Hash only that entry, because the plugin
+            // determines the resource schemas. The actual secrets affect no resource definition.
             let plugin = it.secrets.as_ref().map(|(_, all)| &all[PLUGIN_KEY]);
             key.add(&(name, &it.source, &it.body, &it.parameters, plugin));
         }

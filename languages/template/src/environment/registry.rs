@@ -80,8 +80,8 @@ impl Registry {
         self.resolve_excluding(resource, type_name, |_| false)
     }
 
-    /// Like [`Self::resolve`], but ignores aliases to templates for which `is_excluded` is true.
-    /// This lets a template use the type that it overrides.
+    /// Like [`Self::resolve`], but skips an alias if its target is a template file and
+    /// `is_excluded(target)` is true. This lets a template use the type that it overrides.
     pub(crate) fn resolve_excluding(
         &self,
         resource: &str,
@@ -113,7 +113,7 @@ impl Registry {
         ))
     }
 
-    /// Returns the type names that have an exact alias.
+    /// Returns the aliased type names, excluding wildcard patterns.
     pub(crate) fn names(&self) -> impl Iterator<Item = &str> {
         self.types.exact.keys().map(String::as_str)
     }
@@ -181,8 +181,8 @@ impl Registry {
         }
     }
 
-    /// Merges the registry entries of a resource. `outer` is the path prefix of the resource in the
-    /// stack.
+    /// Adds the `resource_registry` entries for a single resource to `self`. `outer` is the path
+    /// prefix of the resource in the stack.
     fn merge_resource(
         &mut self,
         resource: Entry<'_>,

@@ -93,7 +93,7 @@ impl<T> BlockMap<T> {
 #[derive(Clone, Default)]
 pub(crate) struct Expansion {
     pub(crate) key: Digest,
-    /// Digest of the source positions of the block's inputs, such as parameter defaults.
+    /// Digest of the source positions of the block's declaration and of the `parameter_defaults`.
     /// `custom_checks` can point to these positions, so a block with such checks is recompiled if
     /// this digest changes.
     pub(crate) location: Digest,

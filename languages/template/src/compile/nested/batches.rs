@@ -14,9 +14,9 @@ use sha2::{Digest as _, Sha256};
 use super::group::{GroupResult, Member};
 use super::join;
 
-/// The key under which a group's stored state records its last rollout: a digest of the member
-/// definition, and the batch settings. The value is null if the members were imported from a stack
-/// export.
+/// The key of the last rollout's record in a group's stored state. The record holds a digest of the
+/// member definition, and the batch settings. For a group imported from a stack export, the record
+/// is null.
 pub(super) const ROLLOUT: &str = "rolled";
 /// The key in a rolling update's stored state that holds the range [`Batches::added`], as `[start,
 /// end]`.
@@ -34,13 +34,13 @@ pub(super) struct Batches {
     pause: f64,
     /// Digest of the member definition. A different digest starts a new rollout.
     rollout_id: String,
-    /// The numbers of the extra members that the rolling update creates.
+    /// The range of member numbers assigned to the extra members that the rolling update creates.
     ///
-    /// This field also acts as a flag. If it is `Some`, even with an empty range, removed members
-    /// are deleted only after the update has finished.
+    /// If `Some`, even with an empty range, removed members are deleted only after the update has
+    /// finished.
     added: Option<Range<u64>>,
-    /// Whether the rolling update that this revision starts violates `min_in_service`, by updating
-    /// so many members at once that too few remain available.
+    /// Whether this revision starts a rolling update that leaves fewer than `min_in_service`
+    /// members available.
     pub(super) falls_short: bool,
 }
 
@@ -63,8 +63,8 @@ impl Batches {
         }
     }
 
-    /// Splits a group's `count` members into batches for rolling out `member`, their shared
-    /// definition.
+    /// Splits a group's `count` members into batches. `member` is the definition to roll out to all
+    /// of them.
     ///
     /// If the definition is new or changed, `policy` determines the batches. Otherwise, the batches
     /// are taken from the group's previous state, `before`. The result is saved in `state` for the
@@ -122,8 +122,8 @@ impl Batches {
         self.added = Some(added);
     }
 
-    /// Returns whether the member with this number is among the extra members that the rolling
-    /// update creates before updating the others.
+    /// Returns whether member `number` is an extra member, created at the start of the rolling
+    /// update.
     pub(super) fn has_added(&self, number: u64) -> bool {
         self.added.as_ref().is_some_and(|it| it.contains(&number))
     }
@@ -150,8 +150,10 @@ impl Batches {
         ))
     }
 
-    /// Returns the pause, or the member of the previous batch, for which the member at `index` must
-    /// wait. Returns `None` if the member is in the first batch or is not batched.
+    /// Returns the dependency that holds back the member at `index` until its batch starts. This is
+    /// the pause between batches, if configured, and otherwise a member of the previous batch.
+    ///
+    /// Returns `None` if the member is in the first batch or is not batched.
     pub(super) fn dependency_of(&self, index: usize) -> Option<BatchDependency> {
         let batch_size = self.batch_size?;
         let earlier = index.checked_sub(batch_size)?;
@@ -170,13 +172,14 @@ impl Batches {
             .is_some_and(|batch_size| index.is_multiple_of(batch_size))
     }
 
-    /// Returns the indices of the batch that ends just before `index`.
+    /// Returns the member indices of the previous batch, given the first `index` of a batch.
     pub(super) fn previous_batch(&self, index: usize) -> Range<usize> {
         index.saturating_sub(self.batch_size.unwrap_or(index))..index
     }
 
-    /// Builds the generated resource that waits between two batches of a rolling update. The
-    /// resource completes `self.pause` seconds after `ended`, the members of the previous batch.
+    /// Builds the helper resource that pauses a rolling update between two batches. The resource
+    /// waits for the previous batch's members (`ended`), and then for another `self.pause` seconds.
+    ///
     /// The properties include the rollout id, so each new rollout updates the resource and waits
     /// again.
     pub(super) fn pause(&self, name: String, ended: Vec<String>) -> CompiledResource {
@@ -204,7 +207,7 @@ fn helper(name: String, properties: Entries, depends_on: Vec<String>) -> Compile
     }
 }
 
-/// Returns the digest that identifies the definition `member`.
+/// Hashes a member's type, properties and metadata.
 pub(super) fn digest(member: &Member) -> String {
     let fields = [
         ("type".to_owned(), Value::Text(member.type_name.clone())),
@@ -225,8 +228,9 @@ pub(super) fn short_digest(data: &[u8], length: usize) -> String {
     bytes.map(|byte| format!("{byte:02x}")).collect()
 }
 
-/// Returns the longest total pause time of any rollout that started since `before`, in
-/// milliseconds. Groups roll out concurrently, so their times are not summed.
+/// Returns the total pause time of the slowest new rollout, in milliseconds. A rollout is new if it
+/// is recorded in `values` but not in `before`. Groups roll out concurrently, so their times are
+/// not summed.
 pub fn longest_pause_ms(values: &ParameterValues, before: &ParameterValues) -> u64 {
     let groups = values
         .iter()

@@ -1,9 +1,11 @@
 //! Describes include cycles for error messages.
 //!
-//! A template may include itself as long as a condition or a zero count ends the recursion, which
-//! is known only once its parameters are resolved. Expansion is depth-first, so an endless
-//! recursion reaches the depth limit after a few expansions. The chain of enclosing templates then
-//! identifies the cycle, and no other template is expanded.
+//! A template may include itself, as long as a condition or a zero count ends the recursion. That
+//! depends on parameter values, so cycles cannot be rejected up front.
+//!
+//! Instead, an endless recursion runs into the depth limit, which happens quickly because expansion
+//! is depth-first. Expansion then stops, and this module finds the cycle in the chain of enclosing
+//! templates.
 
 use anneal_definition::Files;
 
@@ -45,9 +47,8 @@ pub(crate) fn include_cycle(
     chain.reverse();
     chain.push(path);
     let same = |a: &str, b: &str| a == b || files.get(a).is_some_and(|a| Some(a) == files.get(b));
-    // The chain of includes can contain several cycles. Find the last cycle, which is the one that
-    // recurses endlessly. Then move back to where that cycle first began, so that the message
-    // starts at the template that entered the cycle.
+    // The chain can contain several cycles, but only the last is endless. Find that cycle, then
+    // rewind to its first occurrence. For the chain `root, a, b, a, b`, report `a → b → a`.
     let previous = |end: usize| (0..end).rfind(|start| same(chain[*start], chain[end]));
     let mut ends = (1..chain.len()).rev();
     let (mut start, mut end) = ends.find_map(|end| Some((previous(end)?, end)))?;

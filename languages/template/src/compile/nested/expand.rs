@@ -38,9 +38,9 @@ pub(crate) struct ExpandedResources {
     pub(crate) custom_checks: Vec<CustomCheck>,
     /// Internal state to store for the next revision, by hidden parameter name.
     pub(crate) internal_state: BTreeMap<String, ParameterValue>,
-    /// Incremented for each expanded nested template that declares a hidden parameter. A counter is
-    /// used instead of a flag so that incremental compilation can tell which parts of the stack
-    /// contain such a template.
+    /// Number of expanded nested templates that declare a hidden parameter. Incremental compilation
+    /// compares the count before and after compiling a block, to learn whether the block contains
+    /// such a template.
     pub(super) hidden_templates: usize,
     pub(crate) blocks: Blocks,
 }
@@ -166,9 +166,9 @@ impl<'a> ResourceCompiler<'a, '_> {
         }
         match nest {
             CompositeKind::Template(_) => expanded.blocks.abandon_template(),
-            // Stop incremental compilation from ever skipping the enclosing template or group
-            // members. It could not detect all changes here: a group depends on the deployed stack,
-            // and an `OS::Heat::Stack` may use any supplied file.
+            // Exclude the enclosing block from incremental compilation, because its cache key would
+            // miss some inputs. A group depends on the deployed stack, and an `OS::Heat::Stack` may
+            // use any supplied file.
             CompositeKind::Group(_) | CompositeKind::Stack => expanded.blocks.abandon(),
         }
         if let CompositeKind::Stack = nest {
@@ -267,8 +267,8 @@ impl<'a> ResourceCompiler<'a, '_> {
     /// changes, the leader recompiles the stack. This method substitutes the stored result into
     /// `properties`.
     ///
-    /// Returns `None` if no property is deferred, null if some values are still unknown, and
-    /// otherwise the substituted values.
+    /// Returns the substituted values, or `Some(Json::Null)` if any are still unknown. Returns
+    /// `None` if no property is deferred.
     fn resolve_deferred(
         &mut self,
         nest: &CompositeKind,
@@ -286,9 +286,8 @@ impl<'a> ResourceCompiler<'a, '_> {
         if deferred.is_empty() {
             return None;
         }
-        // The expansion now depends on values computed from other resources. Incremental
-        // compilation would not notice a change in those values, so it must never skip the
-        // enclosing block.
+        // Exclude the enclosing block from incremental compilation. The deferred values come from
+        // other resources, so the block's cache key does not cover them.
         expanded.blocks.abandon();
         let name = format!("{RESOLVED_PREFIX}{}", composite.name);
         let (previous, deployed) = (self.context.previous, self.context.deployed);

@@ -69,9 +69,8 @@ pub(super) struct Members {
     pub(super) ignores_zero_capacity: bool,
     /// Names of the members that the last rolling update added.
     pub(super) added: BTreeSet<String>,
-    /// A template reads a group member through the attribute `resource.N`. This map gives the
-    /// member's name for each `N`, such as `7-1f0c9a2e`. Members that are simply named `N` are
-    /// omitted.
+    /// Maps the `N` in the attribute `resource.N` to a member name, for example `7` to
+    /// `7-1f0c9a2e`. Members that are simply named `N` are omitted.
     pub(super) selectors: BTreeMap<String, String>,
     /// Digest of the member definition of a scaling group.
     pub(super) definition_digest: Option<String>,
@@ -92,7 +91,7 @@ pub(super) struct PreviousGroup<'k> {
     pub(super) state: Option<&'k Json>,
     /// The group's path in the deployed stack.
     pub(super) path: &'k str,
-    /// Access to the state of the deployed members, or `None` if this compilation does not update a
+    /// Used to query the currently deployed members. `None` unless this compilation updates a
     /// stack.
     pub(super) deployed: Option<&'k dyn DeployedGroups>,
     /// Maximum number of members that fit within the resource limit.
@@ -115,7 +114,7 @@ impl PreviousGroup<'_> {
 /// configuration. Fields that this kind of group does not use keep their defaults.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Surroundings {
-    /// Whether the stack has other groups.
+    /// Whether the stack contains any group besides the group being expanded.
     pub(super) has_peers: bool,
     /// Digest of the resources that a deployment group references, such as its software config. A
     /// change in the digest starts a rolling update.

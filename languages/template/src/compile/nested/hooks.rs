@@ -3,9 +3,8 @@
 //! A hook pauses an action on a resource, but a template or group has no actions of its own. The
 //! hooks are therefore attached to two generated resources.
 //!
-//! The *gate* is created first and deleted last, because all nested resources depend on it. The
-//! other resource represents the template or group itself (see `join.rs`), and depends on all
-//! nested resources.
+//! The first, the *gate*, is created before all nested resources and deleted after them. The second
+//! represents the template or group itself (see `join.rs`), and depends on all nested resources.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,13 +16,12 @@ use anneal_definition::{CompiledResource, Fragment, Meta, Reference};
 use super::expand::Composite;
 use super::join::helper_definition;
 
-/// Name suffix of a *gate*, a generated resource that implements the hooks of a nested template or
-/// group. The nested resources depend on the gate, so they wait until the hooks are cleared. The
-/// state machine identifies gates by this suffix too.
+/// Name suffix of a *gate*: a generated resource that blocks the contents of a nested template or
+/// group until its hooks are cleared. Must match the suffix by which the state machine recognizes
+/// gates.
 const GATE_SUFFIX: &str = "//hooks";
-/// The hooks of a nested template or group that are attached to its gate, a generated resource that
-/// is created before the nested resources and deleted after them. Other hooks are attached to the
-/// resource that represents the template or group itself.
+/// The hooks that are attached to the gate (see the module documentation). Other hooks are attached
+/// to the resource that represents the template or group itself.
 const GATE_HOOKS: [&str; 3] = ["pre-create", "pre-update", "post-delete"];
 
 impl Composite<'_> {
@@ -61,9 +59,8 @@ impl Composite<'_> {
         })
     }
 
-    /// Returns the settings for the resource that represents this nested template or group as a
-    /// whole. They hold all hooks except `GATE_HOOKS`, which belong to a separate resource. Returns
-    /// `None` if no hooks remain.
+    /// Returns a `Meta` with the hooks that are not in `GATE_HOOKS`, or `None` if there are none.
+    /// These hooks apply to the resource that represents the nested template or group itself.
     pub(super) fn own_hooks(&self) -> Option<Arc<Meta>> {
         self.hooks_where(|hook| !GATE_HOOKS.contains(&hook))
     }

@@ -16,14 +16,15 @@ use crate::compile::resource::ResourceCompiler;
 use crate::literal::Reporter;
 
 impl Composite<'_> {
-    /// Passes the dependencies and policies of this nested template or group on to its `resources`.
+    /// Makes `resources` inherit the dependencies and policies of this nested template or group.
     /// Returns the dependencies that apply to all of them.
     ///
-    /// `given` holds the resource references in the template's or group's properties. If any nested
-    /// resource uses a reference, only the users depend on its target. If none does, all nested
-    /// resources depend on the target, as in Heat.
+    /// `given` holds the references passed in as properties, such as `{get_resource: net}`. If some
+    /// nested resources use that value, only they depend on `net`. If none does, they all depend on
+    /// `net`, as in Heat.
     ///
-    /// `skipped` names the targets used by nested resources that incremental compilation skipped.
+    /// `resources` lacks any resources that incremental compilation skipped. `skipped` lists the
+    /// names that those resources reference.
     pub(super) fn bind<'s>(
         &self,
         resources: &mut [CompiledResource],
@@ -50,9 +51,8 @@ impl Composite<'_> {
             let Some(definition) = &mut resource.definition else {
                 continue;
             };
-            // Everything in a nested template or group must wait for that template's or group's
-            // dependencies. A resource that depends on a sibling already waits indirectly, so add
-            // the dependencies only to the other resources.
+            // Add the inherited dependencies, unless the resource depends on a sibling and so
+            // already inherits them transitively.
             if !dependency_names(definition).any(|name| name.starts_with(&own)) {
                 if budget::retain(bytes).is_err() {
                     break;
@@ -72,8 +72,8 @@ impl Composite<'_> {
 }
 
 impl ResourceCompiler<'_, '_> {
-    /// The `ignore_changes` of a nested template or group applies to the `resources` inside.
-    /// Reports each path that matches no property of those resources.
+    /// Checks the `ignore_changes` of a nested template or group, and reports each path that
+    /// matches no property of the nested `resources`.
     ///
     /// Reports nothing if some resources are disabled or not expanded yet, because the path could
     /// be meant for them.

@@ -31,8 +31,8 @@ pub(crate) struct InspectionTarget {
 }
 
 impl InspectionTarget {
-    /// Records the parameters and outputs of the nested template of the resource `name`, if that
-    /// resource is being inspected.
+    /// Records a nested template's parameters and outputs, if `name` is the resource that the
+    /// caller asked to inspect.
     pub(super) fn capture_template(
         &self,
         name: &str,
@@ -91,8 +91,8 @@ impl InspectionTarget {
         }
     }
 
-    /// Records the attributes of the group `name` if that group is being inspected. If all groups
-    /// are being inspected, records only the `refs_map` attribute.
+    /// Records a group's attributes, if `name` is the group that the caller asked to inspect. If
+    /// the caller asked for `ALL_GROUPS`, records just the `refs_map` attribute of every group.
     pub(super) fn capture_attributes(&self, name: &str, joint: &ExpandedComposite) {
         if self.name == ALL_GROUPS {
             let attributes = joint.group_attributes(name).into_iter();
@@ -112,11 +112,12 @@ impl InspectionTarget {
         }
     }
 
-    /// Returns `outputs` extended with the inspected parameters, outputs and members, as if those
-    /// were outputs of the stack.
+    /// Returns `outputs` plus the parameters, outputs and members that the `capture_*` methods
+    /// recorded.
     ///
-    /// The inspected values may reference other nested templates or groups. The compiler generates
-    /// a definition for a template or group only if a resource or output references it.
+    /// The recorded values may reference other nested templates or groups. Treating the values as
+    /// stack outputs forces the compiler to generate definitions for those templates and groups,
+    /// which are omitted if nothing references them.
     pub(crate) fn extend_outputs(&self, outputs: &[CompiledOutput]) -> Vec<CompiledOutput> {
         let found = self.found.borrow();
         let own = found.iter().flat_map(|inside| {
@@ -158,8 +159,7 @@ fn encode_as_output(name: &str, value: &Value) -> CompiledOutput {
 /// attributes are computed on demand, so they are available even before the template or group has
 /// been created.
 pub struct NestedLookup<'a> {
-    /// The inspection result that supplies the encoded definitions of the nested templates and
-    /// groups.
+    /// Supplies the encoded definitions of the nested templates and groups.
     pub view: &'a NestedView,
     /// The values reported by deployed resources.
     pub values: &'a dyn Lookup,

@@ -27,13 +27,14 @@ pub(super) const GROUP_ATTRIBUTES: [&str; 4] =
     ["refs", "refs_map", "current_size", "removed_rsrc_list"];
 /// Group attributes that collect a named attribute from each member.
 pub(super) const PER_MEMBER_ATTRIBUTES: [&str; 3] = ["attributes", "outputs", "outputs_list"];
-/// `encode_attribute_path` packs an attribute name and a path into its value into one string. This
-/// character (the ASCII unit separator) goes between the two.
+/// The ASCII unit separator. `encode_attribute_path` puts this character between an attribute name
+/// and the keys or indexes that follow the name.
 const PATH_SEPARATOR: char = '\u{1f}';
 /// The output that overrides the result of `get_resource` for a nested template.
 const ID: &str = "OS::stack_id";
 
-/// Estimated memory usage of a call that reads a member's attribute, in bytes, excluding its names.
+/// Estimated memory usage of a `get_attr` call on a group member, in bytes, excluding the resource
+/// and attribute names.
 const MEMBER_CALL_BYTES: usize = 256;
 
 /// A nested template or group after expansion.
@@ -42,9 +43,9 @@ pub(crate) struct ExpandedComposite {
     pub(super) contents: CompositeContents,
     /// The resources that the nested template or group as a whole depends on.
     pub(super) depends_on: BTreeSet<String>,
-    /// Expansion can depend on properties that come from other resources, such as a `count` set
-    /// with `get_attr`. This field holds the values that were used for those properties. Null while
-    /// the values are unknown, and `None` if no such property exists.
+    /// The values used for properties that are known only during the apply, such as a `count` set
+    /// with `get_attr`. `Some(Json::Null)` while the values are unknown. `None` if no such property
+    /// exists.
     pub(super) used: Option<Json>,
     /// Set if this nested template or group could not be expanded because a property computed from
     /// other resources, such as `count`, has an invalid value. Holds the reason.
@@ -59,7 +60,7 @@ pub(crate) struct ExpandedComposite {
 pub(super) enum CompositeContents {
     /// The outputs of a template.
     Outputs(BTreeMap<String, Value>),
-    /// The members of a group, by name relative to the group.
+    /// The members of a group. Names omit the group's path: `0` instead of `group/0`.
     Members {
         names: Vec<String>,
         removed: Vec<String>,
@@ -82,8 +83,9 @@ struct MemberAttribute<'x> {
 }
 
 impl ExpandedComposite {
-    /// Represents an `OS::Heat::Stack` that points to the existing stack `reference` instead of
-    /// creating a stack. The result contains no resources, and `get_resource` returns `reference`.
+    /// Creates the expansion of an `OS::Heat::Stack` that points to an existing stack. The
+    /// expansion contains no resources. `reference` identifies the stack, and becomes the result of
+    /// `get_resource`.
     pub(super) fn existing_stack(reference: &str, depends_on: &BTreeSet<String>) -> Self {
         let id = (ID.to_owned(), Value::Text(reference.to_owned()));
         Self {
@@ -95,7 +97,7 @@ impl ExpandedComposite {
         }
     }
 
-    /// Returns the expression for the attribute `name` of the composite at `path`.
+    /// Returns the expression for the attribute `name` of the nested template or group at `path`.
     fn attribute(&self, path: &str, name: &str, exists: &dyn Fn(&str) -> bool) -> Value {
         if let Some(member) = name.strip_prefix(MEMBER_PREFIX) {
             let (member, attribute) = member
@@ -306,9 +308,10 @@ fn sorted_references<'v>(values: impl IntoIterator<Item = &'v Value>) -> Vec<Ref
 /// referenced. `None` represents a `get_resource` reference.
 type ReferencedAttributes<'x> = BTreeMap<&'x str, BTreeSet<Option<String>>>;
 
-/// Gives each referenced nested template or group a resource definition that provides the
-/// referenced attributes. `resources` must be all resources of the stack, except those that
-/// `blocks` has skipped.
+/// Generates the resource that represents each nested template or group, so that `get_attr` and
+/// `get_resource` have a target. Only the resources and attributes in use are generated.
+///
+/// `resources` must be all resources of the stack, except those that `blocks` has skipped.
 ///
 /// Returns a `(template or group, member)` pair for each referenced member that does not exist.
 /// References from outputs are not included: as in Heat, such outputs are null.
@@ -349,9 +352,9 @@ pub(crate) fn join(
     drop(referenced);
     blocks.record_requests(requests);
     if has_missing {
-        // A reference to a missing member is an error in a resource, but not in an output. The
-        // summaries of skipped blocks do not distinguish the two, so disable incremental
-        // compilation.
+        // Fall back to a full compilation. A reference to a missing member is an error in a
+        // resource but not in an output, and the cached data does not record where a reference came
+        // from.
         blocks.reject_all();
     }
     for (at, definition) in definitions {
@@ -360,8 +363,8 @@ pub(crate) fn join(
     missing
 }
 
-/// Finds references such as `resource.3` to members that do not exist. Returns the path of the
-/// template or group, and the member's name, for each.
+/// Finds references to members that do not exist, such as `resource.3` in a group of two. Returns
+/// `(path of the template or group, member name)` pairs.
 fn missing(
     referenced: &ReferencedAttributes<'_>,
     composites: &BTreeMap<String, ExpandedComposite>,
@@ -416,10 +419,9 @@ fn referenced_attributes<'x>(
             request(from, name, None, &mut open);
         }
     }
-    // A nested template or group normally gets its own resource only if it is referenced. Two cases
-    // always need that resource. If the contents depend on other resources' attributes, the
-    // resource keeps the stack from converging until expansion is complete. If hooks are set, the
-    // resource carries them.
+    // In two cases, generate the resource for a nested template or group even if nothing references
+    // it. With hooks, the resource is needed to carry them. With properties that are known only
+    // during the apply, the resource keeps the stack from converging before expansion is complete.
     let following = composites
         .iter()
         .filter(|(_, composite)| composite.used.is_some() || composite.hooks.is_some());
@@ -428,8 +430,8 @@ fn referenced_attributes<'x>(
     for it in of_outputs.chain(blocks.skipped_requests()) {
         request("", &it.resource, it.attribute.as_ref(), &mut open);
     }
-    // A requested attribute of a nested template or group can itself reference other nested
-    // templates or groups. Follow those references until no new attribute is requested.
+    // Follow references transitively. For example, the output of a nested template may read an
+    // attribute of a group, which must then be generated too.
     while let Some((path, attribute)) = open.pop() {
         let composite = &composites[path];
         let value = match attribute {
@@ -447,8 +449,8 @@ fn referenced_attributes<'x>(
     (referenced, requests)
 }
 
-/// Returns the resources below `path` on which no other resource below `path` depends. Once these
-/// have converged, the whole composite has converged.
+/// Returns the last resources to converge in the nested template or group at `path`: those with no
+/// dependents inside it. Once these have converged, so have all the others.
 fn final_resources(
     path: &str,
     resources: &[CompiledResource],
@@ -529,12 +531,12 @@ fn definition(
     definition
 }
 
-/// Records that a nested template or group could not be expanded, because a property computed from
-/// other resources, such as `count`, has an invalid value.
+/// Adds the error `reason` to `body`, the encoded resource that represents a nested template or
+/// group, and returns the new body. Returns `None` for any other resource type.
 ///
-/// `body` defines the resource that represents the template or group. The returned copy makes that
-/// resource fail with `reason` until its contents match the current property values. Returns `None`
-/// if `body` has a different resource type.
+/// Used when expansion fails because a property computed from other resources, such as `count`, is
+/// invalid. The resource then fails with `reason` until the template or group has been expanded
+/// with the current property values.
 pub fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
     let (type_name, mut properties) = body::decode_resource(body, function::resolve).ok()?;
     if type_name != TYPE {
@@ -548,8 +550,8 @@ pub fn with_rejection(body: &[u8], reason: &str) -> Option<Vec<u8>> {
     ))
 }
 
-/// Builds the definition of a helper resource that reports `attributes`. `extra` holds its other
-/// properties.
+/// Builds the definition of a generated resource that exposes `attributes` to `get_attr`. `extra`
+/// holds its other properties.
 pub(super) fn helper_definition(
     attributes: Entries,
     extra: Entries,

@@ -50,9 +50,9 @@ pub(crate) fn keep_processed_signals(
     }
 }
 
-/// Copies the state of the groups at or below `path` from the previous revision. This is needed
-/// while a value that determines the members is unknown: the existing members stay deployed, so
-/// their state must be kept.
+/// Copies the state of the groups at or below `path` from the previous revision. Used while a
+/// property such as `count` is unknown: the existing members stay deployed, so their state must be
+/// kept.
 pub(super) fn keep_group_state(
     values: &mut ParameterValues,
     previous: Option<&ParameterValues>,
@@ -70,9 +70,8 @@ pub(super) fn keep_group_state(
     }
 }
 
-/// Fails if a group's `count` comes from a resource attribute that turned out to be null, and the
-/// group has several members. Null would select the default count of 1, so a missing attribute
-/// would delete members.
+/// Fails if a group has several members, and its `count` comes from an attribute that turned out to
+/// be null. Falling back to the default count of 1 would delete the other members.
 pub(super) fn check_deferred_count(
     nest: &CompositeKind,
     previous: Option<&ParameterValues>,

@@ -21,9 +21,12 @@ use super::reuse::{BlockKey, Outputs, member_runs};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::{PERMISSIVE_SCHEMA, ResourceCompiler, ResourceKind, ResourceSpec};
 
-/// A placeholder key in the stored state of a new software deployment group whose servers are not
-/// known yet. Without any stored state, the next compilation would assume that the group is
-/// deployed as a single resource, and would not expand it.
+/// A dummy key that gives a new software deployment group some stored state while its servers are
+/// unknown.
+///
+/// The compiler normally expands such a group into a resource per server, but leaves an existing
+/// group unexpanded if it has no state. This key keeps the next compilation from treating the new
+/// group that way.
 const PENDING: &str = "pending";
 
 impl ResourceCompiler<'_, '_> {
@@ -217,8 +220,9 @@ impl ResourceCompiler<'_, '_> {
         }
     }
 
-    /// Compiles a group member, which depends on `after`. `is_added` is set if a rolling update has
-    /// added the member. Problems are reported at the group's position.
+    /// Compiles a group member. `after` names a resource that the member must wait for. `is_added`
+    /// is set if a rolling update has added the member. Problems are reported at the group's source
+    /// position.
     fn member(
         &mut self,
         member: Member,
@@ -304,8 +308,8 @@ impl ResourceCompiler<'_, '_> {
 }
 
 impl Members {
-    /// Returns the name of the resource that delays the member at `index` until its batch starts: a
-    /// pause, or a member of the previous batch.
+    /// Returns the name of the resource that the member at `index` must wait for before its batch
+    /// starts. This is either a generated pause resource or a member of the previous batch.
     fn dependency(&self, group: &str, index: usize) -> Option<String> {
         Some(match self.batches.dependency_of(index)? {
             BatchDependency::Member(earlier) => format!("{group}/{}", self.members.names[earlier]),
@@ -313,8 +317,8 @@ impl Members {
         })
     }
 
-    /// Builds the resource that pauses the rolling update before the member at `index`. Returns
-    /// `None` unless that member is the first of a batch that follows a pause.
+    /// Builds the resource that pauses the rolling update before the batch that starts at `index`.
+    /// Returns `None` if no batch starts at `index`, or if no pause precedes the batch.
     fn pause(&self, group: &str, index: usize) -> Option<CompiledResource> {
         let after = self.batches.dependency_of(index)?;
         if !matches!(after, BatchDependency::Pause(_)) || !self.batches.starts_batch(index) {

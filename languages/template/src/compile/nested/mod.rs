@@ -96,9 +96,9 @@ impl NestingLevel<'_> {
     }
 }
 
-/// `selector` is the text after `resource.` in an attribute name. Returns whether that text names a
-/// nested resource (`1` or `1.resource.server`) rather than an attribute (`1.address`). If so, the
-/// attribute is the next argument of `get_attr`.
+/// Returns whether `selector`, the text after `resource.`, ends with a resource name: `true` for
+/// `1` and `1.resource.server`, but `false` for `1.address`. If `true`, the next argument of
+/// `get_attr` supplies the attribute name.
 fn ends_with_member(mut selector: &str) -> bool {
     while let Some((_, further)) = selector.split_once('.') {
         match further.strip_prefix(MEMBER_PREFIX) {
@@ -174,9 +174,9 @@ impl CompositeKind {
             }
             return;
         }
-        // The rewrite below applies the remaining `get_attr` arguments to each member's attribute.
-        // Skip the rewrite if the attribute belongs to the group as a whole. Always skip it for a
-        // deployment group, where the next argument is a member name.
+        // The rewrite below is only for attributes that are collected from each member. Skip
+        // attributes of the group itself. Also skip deployment groups, where the next argument is a
+        // member name.
         let is_of_group = join::GROUP_ATTRIBUTES.contains(&attribute.as_str())
             || matches!(self, Self::Group(group) if group.is_deployment());
         if matches!(self, Self::Template(_)) || is_of_group || rest.iter().any(Value::is_pending) {

@@ -15,9 +15,9 @@ use crate::compile::resource::ResourceCompiler;
 use crate::function::Function;
 
 impl ResourceCompiler<'_, '_> {
-    /// Applies the changes that a client has made directly to a nested stack. Updates `properties`,
-    /// and returns the new template if the client has replaced `declared`. Problems are reported to
-    /// the collector.
+    /// Applies the changes that a client has made directly to a nested stack, updating
+    /// `properties`. `declared` is the template that the parent specifies. If the client supplied a
+    /// different template, returns that template. Problems are added to `self.collector`.
     pub(super) fn override_template(
         &mut self,
         declared: &LoadedTemplate,
@@ -35,8 +35,8 @@ impl ResourceCompiler<'_, '_> {
             let loaded = self.templates.load(file, defaults, scope, self.collector);
             let loaded = loaded.map_err(|message| self.report_error(composite, "", message));
             let loaded = loaded.ok()??;
-            // A client has replaced this nested stack's template. The parent template still names
-            // the original file, so keep storing the original and its includes.
+            // Keep storing the `declared` template and its includes. A client has overridden that
+            // template, but the parent still refers to its file.
             uses.files.extend(declared.included.clone());
             properties.retain(|name, _| loaded.schema.properties.contains_key(name));
             replacement = Some(loaded);

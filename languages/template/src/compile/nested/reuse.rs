@@ -17,15 +17,15 @@ use crate::compile::blocks::{BlockId, Digest, Expansion, Hasher, member_run};
 use crate::compile::fold::{Scope, Uses};
 use crate::compile::resource::ResourceCompiler;
 
-/// Steps added to the work budget for each resource that incremental compilation skips. A skipped
-/// resource still costs some work, because its enclosing templates and groups must list it.
+/// Extra work allowed for each resource that incremental compilation skips, in budget steps. A
+/// skipped resource still costs some work, because its enclosing templates and groups must list it.
 const STEPS_PER_SKIPPED_RESOURCE: u64 = 100;
 
 /// The outputs of a nested template, by name.
 pub(super) type Outputs = BTreeMap<String, Value>;
 
-/// The cache key for incremental compilation of a nested template or a range of group members: its
-/// id, and digests of its inputs and source positions.
+/// The cache key of a block (a nested template, or a range of group members). Holds the block's id,
+/// and digests of its inputs and source positions.
 #[derive(Clone)]
 pub(super) struct BlockKey {
     pub(super) id: BlockId,
@@ -33,12 +33,12 @@ pub(super) struct BlockKey {
     location: Digest,
 }
 
-/// Splits a group's member `names` into the chunks that incremental compilation can skip. Adjacent
-/// members with the same [`member_run`] form a chunk. Returns each chunk's run number and its range
-/// in `names`.
+/// Splits a group's member `names` into *runs*, which incremental compilation can skip
+/// independently. A run consists of adjacent members with the same [`member_run`]. Returns `(run
+/// number, range in names)` pairs.
 ///
-/// The number is `None` if the chunk cannot be skipped: its names are not numeric, or another chunk
-/// has the same number.
+/// The run number is `None` if the run cannot be skipped, because its names are not numeric or its
+/// members are not all adjacent.
 pub(super) fn member_runs(names: &[String]) -> Vec<(Option<u64>, Range<usize>)> {
     let mut runs: Vec<(Option<u64>, Range<usize>)> = Vec::new();
     let mut counts: BTreeMap<Option<u64>, usize> = BTreeMap::new();
@@ -58,11 +58,11 @@ pub(super) fn member_runs(names: &[String]) -> Vec<(Option<u64>, Range<usize>)> 
 }
 
 impl ResourceCompiler<'_, '_> {
-    /// Hashes `inputs`, the scope and the providers of the nested template or group `composite`.
-    /// Incremental compilation compares the result with the earlier compilation to detect changes.
+    /// Computes the cache key for incremental compilation of a nested template or group. The key
+    /// covers `inputs`, `scope` and the provider settings.
     ///
-    /// Returns `None` if incremental compilation is disabled, or if an enclosing block is already
-    /// being recorded.
+    /// Returns `None` if incremental compilation is disabled. Also returns `None` inside another
+    /// block, because blocks cannot nest.
     pub(super) fn block_key(
         &self,
         inputs: &impl Debug,
@@ -113,9 +113,9 @@ impl ResourceCompiler<'_, '_> {
         expanded.blocks.open(&id);
         let outputs = expand(self, expanded, &mut own);
         let resources = &expanded.resources[begin..];
-        // Later compilations must not skip this block in two cases. If the block produced warnings,
-        // skipping would lose them. If the block contains a deployment group that was kept as a
-        // single resource, that decision depends on the deployed stack.
+        // Do not cache a block that produced warnings, because skipping the block would lose them.
+        // Do not cache a block with an unexpanded deployment group either. Whether such a group
+        // expands depends on the deployed stack, which the cache key does not cover.
         let mut definitions = resources.iter().filter_map(|it| it.definition.as_ref());
         if self.collector.warnings() > warnings
             || definitions.any(|it| Group::named(&it.type_name).is_some())
@@ -139,9 +139,8 @@ impl ResourceCompiler<'_, '_> {
         outputs
     }
 
-    /// Accounts for a block that is skipped instead of compiled, using the `earlier` record of its
-    /// compilation. Adds the files and parameters that the block needs to `uses`, and counts its
-    /// resources towards the size limits.
+    /// Replays the side effects of compiling a skipped block, as saved in `earlier`. Adds the
+    /// block's files and parameters to `uses`, and counts its resources towards the size limits.
     fn repeat(
         &mut self,
         earlier: &Expansion,

@@ -1,5 +1,5 @@
-//! Looks up the information that expanding a group needs from other resources in the stack, such as
-//! a launch configuration or a software config.
+//! Looks up the other resources needed to expand a group, such as its launch configuration or
+//! software config.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,8 +19,7 @@ use crate::compile::resource::ResourceCompiler;
 use crate::function;
 
 const LAUNCH_CONFIG_TYPE: &str = "AWS::AutoScaling::LaunchConfiguration";
-/// Length of the digest of the resources that a software deployment group references, in bytes
-/// before hex encoding.
+/// Length of the digest that `inputs_digest` returns, in bytes before hex encoding.
 const INPUTS_BYTES: usize = 8;
 
 impl ResourceCompiler<'_, '_> {
@@ -50,8 +49,8 @@ impl ResourceCompiler<'_, '_> {
             found.stack_name = composite.stack_name(scope);
         }
         if group.is_deployment() && composite.update_policy.get("rolling_update").is_some() {
-            // Disable incremental compilation. `inputs_digest` reads the definitions of resources
-            // inside nested templates and groups, and skipped resources have none.
+            // Disable incremental compilation. `inputs_digest` needs the definitions of nested
+            // resources, which are unavailable if their compilation is skipped.
             expanded.blocks.reject_all();
             found.inputs = inputs_digest(properties, &siblings(scope, expanded));
         }
@@ -80,11 +79,11 @@ fn declares_several_groups(scope: Scope<'_>) -> bool {
 
 type Siblings<'e> = BTreeMap<&'e str, &'e Definition>;
 
-/// Returns the definitions that a group may read during its expansion: the resources of the current
-/// template that are already compiled, including nested resources.
+/// Returns the already compiled resources of the current template, including nested resources. A
+/// group uses these to look up, for example, its launch configuration.
 ///
-/// Omits other groups that also read definitions (`Group::reads_siblings`). Whether those are
-/// compiled yet depends on the declaration order, which must not affect the result.
+/// Omits other groups that make such lookups (`Group::reads_siblings`). Including them would make
+/// the result depend on the order in which the groups are declared.
 fn siblings<'e>(scope: Scope<'_>, expanded: &'e ExpandedResources) -> Siblings<'e> {
     let path = scope.level.path;
     let latest = expanded.resources.iter().rev();

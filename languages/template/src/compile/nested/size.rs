@@ -19,7 +19,7 @@ pub(crate) struct SizeEstimator<'a> {
     files: &'a Files,
     registry: &'a Registry,
     limits: &'a Limits,
-    /// The lower bound for each template, by path.
+    /// Caches the minimum number of resources that each template expands to, by path.
     templates: BTreeMap<&'a str, usize>,
     /// Contents of the enclosing templates, used to detect include cycles. A cycle counts as zero
     /// resources here, and is reported later during expansion.
@@ -40,8 +40,8 @@ impl<'a> SizeEstimator<'a> {
     /// Returns a lower bound on the number of resources nested inside `resource`, which is declared
     /// in the root template. `resource` itself is not counted.
     pub(crate) fn minimum(&mut self, resource: NodeRef<'_>) -> usize {
-        // Return 0 if the environment has per-resource type aliases. Such an alias can change the
-        // type of any nested resource, so the declared types prove no minimum.
+        // If the environment overrides the types of individual resources, any nested template could
+        // be replaced by a plain resource. The only safe lower bound is then 0.
         match self.registry.has_resource_aliases() {
             true => 0,
             false => self.resource(resource, "", 0).unwrap_or(0),

@@ -113,9 +113,9 @@ impl ResourceCompiler<'_, '_> {
 }
 
 impl Composite<'_> {
-    /// Applies the `timeout` property of an `OS::Heat::Stack`, in minutes. Returns a copy of `self`
-    /// whose nested resources each inherit that timeout. A timeout in the resource's own settings
-    /// takes precedence.
+    /// Returns a copy of `self` that uses the `timeout` property of an `OS::Heat::Stack`, given in
+    /// minutes. Each nested resource inherits that timeout. The property is ignored if `self.meta`
+    /// already has a timeout.
     fn with_stack_timeout(&self, properties: &Entries) -> Self {
         let minutes = properties
             .get("timeout")

@@ -43,8 +43,8 @@ pub(crate) struct LoadedTemplate {
     pub(super) condition_parameters: BTreeSet<String>,
     /// The template file and all of its includes, even those that are currently unused.
     pub(super) included: Files,
-    /// Estimated size of the whole template if converted to `Value`s, in bytes. Approximates how
-    /// much data the compiler processes for each resource that uses the template.
+    /// Estimated size of the whole template if converted to `Value`s, in bytes. Approximates the
+    /// cost of expanding the template once.
     pub(super) footprint: usize,
 }
 
@@ -62,7 +62,7 @@ pub(crate) struct TemplateCache {
 }
 
 impl TemplateCache {
-    /// Counts an instance of a nested template that had errors.
+    /// Records that an expansion of a nested template failed. See `MAX_FAILED_INSTANCES`.
     pub(super) fn record_failure(&self) {
         self.failed_instances.update(|count| count + 1);
     }
@@ -77,8 +77,9 @@ impl TemplateCache {
         self.failed_instances.get() >= MAX_FAILED_INSTANCES
     }
 
-    /// Loads the template file `name`, relative to `scope`. Returns an error if the file was not
-    /// supplied, and `Ok(None)` if its errors have been reported.
+    /// Loads the template file `name`, relative to `scope`. Returns `Err` if the file was not
+    /// supplied. If the template is invalid, reports the problems to `collector` and returns
+    /// `Ok(None)`.
     pub(crate) fn load(
         &self,
         name: &str,
@@ -93,8 +94,8 @@ impl TemplateCache {
         Ok(self.read(path, content, defaults, scope, collector))
     }
 
-    /// Loads a template from its source. If the source matches a supplied file, relative paths are
-    /// resolved against that file.
+    /// Loads a template from the string `text`. If a supplied file has identical contents, relative
+    /// paths are resolved against that file's location.
     pub(crate) fn load_source(
         &self,
         text: &str,
@@ -203,9 +204,8 @@ impl LoadedTemplate {
         let mut reporter = Reporter { collector, source };
         let tree = translate_legacy(tree, scope.limits, &mut reporter)?;
         let footprint = tree.root().footprint();
-        // The syntax tree stays cached for all uses of the template, so charge it to the memory
-        // budget. The tree takes about a quarter of `footprint`, which is the template's size as
-        // `Value`s.
+        // The syntax tree stays cached, so charge it to the memory budget. The tree takes about a
+        // quarter of `footprint`.
         if let Err(exhausted) = budget::retain(text.len() + footprint / 4) {
             reporter.error(tree.root(), "", exhausted);
             return None;

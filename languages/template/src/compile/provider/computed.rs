@@ -1,10 +1,11 @@
 //! Handles provider settings that are computed from the attributes of resources or data sources.
 //!
 //! A non-secret expression is stored in each resource that uses the provider. If a referenced value
-//! changes, those resources are updated, just as for a property.
+//! changes, those resources are updated.
 //!
-//! A secret expression is stored with the provider's other secrets. Its references only determine
-//! the order of operations. Renewing an access token therefore updates no resource.
+//! A secret expression is stored with the provider's other secrets. Resources wait for the
+//! referenced values, but are not updated when those values change. Renewing an access token
+//! therefore updates no resource.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -27,9 +28,9 @@ use crate::tree::NodeRef;
 pub(crate) struct Expressions {
     pub(super) public: Entries,
     pub(super) secret: Entries,
-    /// The resource ids and attributes that the expressions in `public` reference.
+    /// The resource ids and attributes referenced by `self.public`.
     pub(crate) references: BTreeSet<Reference>,
-    /// The resource ids and attributes that the expressions in `secret` reference.
+    /// The resource ids and attributes referenced by `self.secret`.
     pub(super) secret_references: BTreeSet<Reference>,
 }
 
@@ -54,8 +55,8 @@ impl Expressions {
         self.public.is_empty() && self.secret.is_empty()
     }
 
-    /// Returns the names of the resources that the provider's secret settings reference and its
-    /// public settings do not.
+    /// Returns the names of the resources referenced by the provider's secret settings, excluding
+    /// any also referenced by its public settings.
     pub(crate) fn secret_sources(&self) -> impl Iterator<Item = &String> {
         let sources = self.secret_references.iter().map(|it| &it.resource);
         sources.filter(|name| self.references.iter().all(|it| it.resource != **name))
@@ -109,9 +110,9 @@ fn take_pending(
             config.insert(key, value);
         } else if in_secret
             || has_secret(&value)
-            // A setting that reads a secret attribute is normally secret too. Locations, such as a
-            // cluster's address, are the exception. Resources must be updated when their location
-            // changes, and only public settings take part in change detection.
+            // A setting computed from a secret attribute is secret too, unless it is a location
+            // such as a cluster's address. A new address must trigger resource updates, and changes
+            // to secret settings never do.
             || (!is_location(pointer) && reads_secret(&value, resources))
         {
             secret.insert(key, value);
@@ -123,7 +124,8 @@ fn take_pending(
     (public, secret)
 }
 
-/// Returns whether `value` reads an attribute that its type declares secret.
+/// Returns whether `value` references an attribute that is declared secret in the resource's
+/// schema.
 fn reads_secret(value: &Value, resources: &dyn Neighbours) -> bool {
     let mut references = BTreeSet::new();
     references_in(value, &mut references);
@@ -167,12 +169,10 @@ impl Providers {
         providers.flat_map(|provider| &provider.expressions.secret_references)
     }
 
-    /// Returns a dummy output that references everything that the providers' secret settings
-    /// reference.
+    /// Returns a dummy stack output that holds all references from the providers' secret settings.
     ///
-    /// The compiler makes a nested template's output available only if a resource or an output
-    /// references it. Secret settings are neither, so the dummy output requests those values for
-    /// them.
+    /// The compiler drops a nested template's output unless a resource or stack output references
+    /// it. The dummy output preserves the values that only secret settings use.
     pub(crate) fn secret_readers(&self) -> Option<CompiledOutput> {
         let references: Vec<Reference> = self.secret_references().cloned().collect();
         (!references.is_empty()).then(|| CompiledOutput {
@@ -184,8 +184,8 @@ impl Providers {
     }
 
     /// Keeps renewed access tokens from counting as drift. A data source that supplies a provider's
-    /// token returns a new value on every read. Changes to a data source attribute are therefore
-    /// ignored if only secret provider settings use that attribute.
+    /// token returns a new value on every read. Changes are therefore ignored for data source
+    /// attributes that are used exclusively in secret provider settings.
     pub(crate) fn ignore_renewals(
         &self,
         resources: &mut [CompiledResource],

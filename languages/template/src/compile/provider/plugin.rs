@@ -33,7 +33,8 @@ pub(crate) fn provider_of(type_name: &str) -> Option<&str> {
     let is_plain = |letter: char| letter.is_ascii_lowercase() || letter.is_ascii_digit();
     let provider = match name.split_once('_') {
         Some((provider, _)) => provider,
-        // A data source's name needs no underscore: `data.http` belongs to the provider `http`.
+        // A data source may be named after its provider alone, without an underscore: `data.http`
+        // belongs to the provider `http`.
         None if name.len() < type_name.len() => name,
         None => return None,
     };

@@ -9,12 +9,13 @@ use crate::function::Function;
 use crate::tree::{NodeRef, Tree};
 
 /// Prepares a rollback by copying the current provider secrets (`now`) into the parameters of the
-/// target revision (`values`).
+/// revision being restored (`values`).
 ///
-/// The target's own secrets are not enough. Passwords may have been rotated since, and deleting
-/// newer objects may need newer credentials.
+/// The old secrets are not enough. Passwords may have been rotated since, and deleting newer
+/// objects may need newer credentials.
 ///
-/// `texts` holds the target's template, without its resources, and the target's environment.
+/// `texts` is the `[template, environment]` source of the old revision. The template's resources
+/// are omitted.
 pub fn carry_provider_secrets(
     values: &mut ParameterValues,
     now: &ParameterValues,

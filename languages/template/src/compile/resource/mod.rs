@@ -188,8 +188,8 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         }
     }
 
-    /// Handles the `result` of charging the work budget. If the budget ran out, reports an error at
-    /// the resource `at` and returns `None`.
+    /// Converts the `result` of a budget charge to an `Option`. If the budget ran out, reports an
+    /// error and returns `None`. `at` is the resource to blame.
     pub(crate) fn charged(&mut self, result: ChargeResult, at: Entry<'_>) -> Option<()> {
         let Err(exhausted) = result else {
             return Some(());
@@ -409,7 +409,7 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         self.context.catalog.resource_type(&resolved)
     }
 
-    /// Folds the properties of an invalid resource, to report their errors as well.
+    /// Evaluates the properties of an invalid resource, only to report their errors as well.
     fn check_invalid(&mut self, outline: &Outline<'_, 'a>, scope: Scope<'_>) {
         let mut folder = self.folder(
             scope,

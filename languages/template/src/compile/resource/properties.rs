@@ -1,4 +1,4 @@
-//! Folds a resource's properties and validates them against the schema of its type.
+//! Constant-folds a resource's properties and validates them against the schema of its type.
 
 use std::collections::BTreeSet;
 
@@ -13,7 +13,7 @@ use crate::function::Function;
 use crate::tree::{Entry, NodeKind, NodeRef};
 use anneal_definition::ProblemCode;
 
-/// Reads the properties of a resource against its schema.
+/// Reads a resource's properties and validates them against its schema.
 pub(super) struct PropertyReader<'x, 'a, 't, 'c> {
     pub(super) schema: &'x TypeSchema,
     /// True for an external resource, which is never created and so has no required properties.
@@ -86,8 +86,7 @@ impl<'x, 't> PropertyReader<'x, '_, 't, '_> {
         read
     }
 
-    /// Like [`Self::read`], but takes property values that were already evaluated as far as
-    /// possible, instead of syntax nodes.
+    /// Like [`Self::read`], but takes constant-folded values instead of syntax nodes.
     pub(super) fn read_values(&mut self, properties: Entries, resource: Entry<'t>) -> Entries {
         let mut read = Entries::new();
         let mut given = BTreeSet::new();

@@ -206,7 +206,7 @@ fn warn_about_ignored_keys(
     }
 }
 
-/// A resource's folded properties, dependencies and settings.
+/// A resource's properties after constant folding, plus its dependencies and settings.
 pub(crate) struct ResourceSpec {
     pub(crate) properties: Entries,
     pub(crate) depends_on: BTreeSet<String>,

@@ -75,9 +75,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                     let facade = overridden.as_deref().unwrap_or(type_name);
                     let (source, position) = (self.source, node.position());
                     match self.check_facade(&loaded, type_name, facade, scope) {
-                        // A per-resource alias maps the type to an incompatible template. Earlier
-                        // releases did not check for this, and stacks that they accepted must still
-                        // compile. For an existing stack, warn instead of failing.
+                        // The environment overrides this resource's type with an incompatible
+                        // template. Earlier releases accepted that, so only warn for an existing
+                        // stack, which must still compile.
                         Some(message)
                             if overridden.is_some() && self.context.previous.is_some() =>
                         {
@@ -99,9 +99,9 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
                 }
             };
         }
-        // The type is unknown, but the reason may be an alias that was ignored. Inside a template,
-        // aliases to that same template do not apply, so that it can wrap the type that it
-        // overrides. If such an alias exists, report the include cycle instead of an unknown type.
+        // Check whether an include cycle explains the unknown type. If the registry maps `My::Type`
+        // to `a.yaml`, that mapping is ignored inside `a.yaml`, so that the template can wrap the
+        // original type. If no original type exists, the template is trying to include itself.
         if let Ok(target) = registry.resolve(resource, type_name)
             && let Some((target, _)) = files::find(scope.files, scope.level.folder, &target)
             && let Some(cycle) = include_cycle(chain, target, scope.files)
@@ -145,9 +145,11 @@ impl<'a, 'c> ResourceCompiler<'a, 'c> {
         ResourceKind::Invalid
     }
 
-    /// Checks a registry alias that maps `type_name` to `template`. Without the alias, `type_name`
-    /// would resolve to `facade`, a resource type or another template. Returns a problem if
-    /// `template` lacks a property or attribute needed to replace `facade`.
+    /// Checks that `template` can replace `facade`, and returns a problem if a needed property or
+    /// attribute is missing.
+    ///
+    /// Used when the `resource_registry` maps `type_name` to `template`. `facade` is the resource
+    /// type or template that `type_name` would resolve to without that mapping.
     fn check_facade(
         &mut self,
         template: &LoadedTemplate,

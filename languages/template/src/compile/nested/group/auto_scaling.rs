@@ -24,7 +24,7 @@ const NEXT: &str = "next";
 /// Omitted if the zones are not known.
 const ZONES: &str = "zones";
 
-/// The numbers of a group's members.
+/// The sequence numbers that identify a group's members, and the next number to assign.
 struct MemberNumbers {
     /// The member numbers in ascending order, so the oldest member comes first.
     members: Vec<u64>,
@@ -51,8 +51,8 @@ impl MemberNumbers {
         self.members.windows(2).any(|pair| pair[1] != pair[0] + 1)
     }
 
-    /// Resizes the group to `size` members. Keeps at most `reused` of the existing members, and
-    /// assigns new numbers to the rest.
+    /// Resizes the group to `size` members. `reused` is the maximum number of existing members to
+    /// keep. New members fill the remaining places.
     fn resize(
         &mut self,
         size: usize,
@@ -126,8 +126,8 @@ pub(super) fn adopt(numbers: Vec<u64>, state: &mut Json) {
 /// Initializes the stored `state` of a group that is imported with existing members. The members
 /// keep their `names`, which must be ordered oldest first.
 pub(super) fn adopt_named(names: &[String], state: &mut Json) {
-    // An adopted name may start with a number, as in `3-1f0c9a2e`. Assign numbers above the highest
-    // such number, so that no new member reuses it.
+    // The name of an imported member may start with a number, as in `3-1f0c9a2e`. Start numbering
+    // above the highest such number to avoid collisions.
     let number = |name: &String| name.split('-').next()?.parse::<u32>().ok();
     let highest = names.iter().filter_map(number).max();
     let numbers = (highest.map_or(0, |number| u64::from(number) + 1)..).take(names.len());
@@ -150,7 +150,8 @@ struct Size {
 }
 
 impl Size {
-    /// Computes the size. `state` is empty for a group that is created or replaced.
+    /// Computes the group's size from its properties and stored `state`. `state` is empty if the
+    /// group is being created or replaced.
     fn of(
         given: &GroupProperties<'_>,
         state: &StoredGroupState<'_>,
@@ -230,8 +231,8 @@ pub(super) fn members(
         SCALED_MS: state.number(SCALED_MS),
     });
     if exchanged.is_some() {
-        // `min_in_service` can be met by adding members or by using smaller batches. This update
-        // adds members, so clear the setting to keep the full batch size.
+        // This update satisfies `min_in_service` by adding members. Clear the setting, so that
+        // `Batches::of` does not also shrink the batches.
         updates["min_in_service"] = Json::Null;
     }
     let mut batches = Batches::of(&member, size.members, &updates, continued, &mut now);

@@ -1,5 +1,5 @@
-//! Finds the stored state of a group in the deployed stack, even if the `moved` section has renamed
-//! the group.
+//! Looks up the state that the previous revision stored for a group, following renames in the
+//! `moved` section.
 
 use std::collections::BTreeMap;
 
@@ -19,9 +19,9 @@ pub(crate) struct Deployed<'a> {
 }
 
 impl Deployed<'_> {
-    /// Returns the path under which the resource's state is stored in `previous`, where state keys
-    /// are `prefix` followed by a path. The result differs from `path` if `moved` renames the
-    /// resource or one of its ancestors.
+    /// Returns the path under which the previous revision stored the resource's state. This is
+    /// `path`, unless `moved` has renamed the resource or an ancestor. The keys in `previous` have
+    /// the form `{prefix}{path}`.
     pub(crate) fn stored_path(
         &self,
         prefix: &str,
@@ -35,9 +35,9 @@ impl Deployed<'_> {
         found.unwrap_or_else(|| path.to_owned())
     }
 
-    /// Returns whether the deployment group at `path` expands to a deployment resource per server.
-    /// A group that already exists as a single resource is not expanded, because creating the
-    /// members would run the deployments again.
+    /// Returns whether to expand the software deployment group at `path` into a separate resource
+    /// for each server. A group that is already deployed as a single resource stays that way,
+    /// because expanding it would run the deployments again.
     pub(crate) fn expands_deployments(
         &self,
         path: &str,
@@ -47,9 +47,10 @@ impl Deployed<'_> {
         let state = previous.and_then(|all| all.get(&format!("{GROUP_STATE_PREFIX}{stored}")));
         let is_expanded = state.map(|state| state.value[SINGLE] != true);
         let Some(stack) = self.groups else {
-            // No deployed stack can be queried, as during validation. Without stored state, expand
-            // the group only if the stack appears to be new. That means no previous revision, and a
-            // whole template (`former_names` is set only for a whole template).
+            // The deployed stack is not available, for example during validation. Use the stored
+            // state if present. Otherwise, expand the group only for a new stack: no previous
+            // revision exists, and a complete template is being compiled (only then is
+            // `former_names` set).
             let is_new = previous.is_none() && self.former_names.is_some();
             return is_expanded.unwrap_or(is_new);
         };

@@ -14,9 +14,8 @@ pub(in crate::compile::nested) const SERVERS: &str = "servers";
 /// collects each member's `deploy_stdout`.
 pub(in crate::compile::nested) const ATTRIBUTES: [&str; 3] =
     ["deploy_stdouts", "deploy_stderrs", "deploy_status_codes"];
-/// A key in the stored state of a software deployment group that was imported from a stack export.
-/// The value lists the imported members. The list is used in place of the `servers` property until
-/// the server ids are known.
+/// The state key that lists a software deployment group's members after an import from a stack
+/// export. The list replaces the `servers` property until the server ids are known.
 pub(super) const ADOPTED: &str = "adopted";
 /// A flag in the stored state of a software deployment group. Set if the group was imported from a
 /// stack export that listed the group as one resource. Such a group stays a single resource,
@@ -59,9 +58,9 @@ pub(super) fn members(
         properties: shared,
         metadata: Value::Null,
     };
-    // Editing the software config must start a rolling update. However, the member definition
-    // usually holds only a reference to the config, and so does not change. Add the digest of the
-    // referenced resources to make the edit visible.
+    // A rolling update starts when the member definition changes. Editing the software config must
+    // start one too, but the definition usually only references the config. Include a digest of the
+    // referenced resources in the definition.
     let rolled_out = Member {
         metadata: Value::Text(previous.surroundings.inputs.clone()),
         ..member.clone()
@@ -98,11 +97,11 @@ pub(super) fn members(
     })
 }
 
-/// Returns a provisional `servers` property for the imported software deployment group at `path`,
-/// with an entry per imported member.
+/// Returns a placeholder for the `servers` property of the imported software deployment group at
+/// `path`, with an entry per imported member.
 ///
-/// This keeps the members declared until the real value is known. Otherwise, they would later be
-/// created as new deployments and run a second time.
+/// The placeholder keeps the members in the stack until the real value is known. Without it, they
+/// would be created again later, which would rerun their deployments.
 pub(in crate::compile::nested) fn adopted_servers(path: &str, state: &Json) -> Option<Value> {
     let names = StoredGroupState(Some(state)).names(ADOPTED);
     let resolver = format!("{path}{RESOLVER_SUFFIX}");

@@ -40,8 +40,8 @@ impl MemberList {
         }
     }
 
-    /// Returns the members for editing, after copying any shared definition to each member. The
-    /// caller must not change the members' names.
+    /// Returns the members as a mutable slice. If they share a definition, each first gets its own
+    /// copy. The caller must not change the members' names.
     pub(in crate::compile::nested) fn individually(&mut self) -> &mut [Member] {
         if self.shared.is_some() {
             *self = (0..self.names.len()).map(|at| self.get(at)).collect();

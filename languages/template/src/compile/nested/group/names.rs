@@ -1,9 +1,11 @@
 //! Names the members of a scaling group.
 //!
-//! By default, a member's name is its number. However, clients such as Tacker look up a member by
-//! name without specifying the group. If a stack has several groups, the new members of a
-//! Heat-compatible group therefore get a suffix, as in `7-1f0c9a2e`. The group's state records
-//! these names, and a member's name never changes.
+//! By default, a member's name is its number. That is ambiguous in a stack with several groups,
+//! because Heat clients such as Tacker look up a member without specifying the group. In such a
+//! stack, groups created through the Heat API add a unique suffix to new members, as in
+//! `7-1f0c9a2e`.
+//!
+//! The group's state records these names, and a member's name never changes.
 
 use std::collections::BTreeMap;
 
@@ -15,8 +17,9 @@ use crate::compile::nested::batches::{ROLLOUT, short_digest};
 /// The key in a group's stored state that maps member numbers to names. Members that are named by
 /// their number alone are not listed.
 pub(super) const NAMES: &str = "names";
-/// The key in a group's stored state that is set if the attribute `resource.N` means the member at
-/// position `N`, as in Heat. Without the key, `resource.N` means the member numbered `N`.
+/// A flag in a group's stored state that controls the attribute `resource.N`. If set, `N` is an
+/// index into the member list, as in Heat. Otherwise, `N` is a member number. With members 3 and 4,
+/// the first is `resource.0` with the flag and `resource.3` without.
 pub(super) const BY_POSITION: &str = "by_position";
 /// A flag in a group's stored state, set if the group follows Heat's conventions. New members of
 /// such a group may get names like `7-1f0c9a2e` instead of `7`, so that their names are unique in
@@ -34,8 +37,8 @@ pub(super) struct MemberNames {
     pub(super) selectors: BTreeMap<String, String>,
 }
 
-/// Returns the name that the group's state records for the member `number`, such as `7-1f0c9a2e`.
-/// Returns `None` if the member is named by its number alone.
+/// Looks up a member's stored name by its number, for example `7-1f0c9a2e` for `7`. Returns `None`
+/// if the member is named by its number alone.
 pub(super) fn stored<'k>(before: &PreviousGroup<'k>, number: &str) -> Option<&'k str> {
     before.state?[NAMES][number].as_str()
 }
@@ -49,8 +52,8 @@ pub(super) fn has_heat_form(before: &PreviousGroup<'_>) -> bool {
     })
 }
 
-/// Names the members with the given `numbers`, and records the names in `state`. `existing` holds
-/// the numbers of the previous revision in ascending order.
+/// Assigns a name to each member in `numbers`, and records the names in `state`. `existing` lists
+/// the member numbers that were in use in the previous revision, in ascending order.
 pub(super) fn assign(
     numbers: &[u64],
     existing: &[u64],

@@ -13,8 +13,7 @@ use crate::compile::nested::batches::short_digest;
 pub(in crate::compile::nested) const REMOVAL_POLICIES: &str = "removal_policies";
 /// The only key allowed in an item of `removal_policies`. Its value lists the members to remove.
 const RESOURCE_LIST: &str = "resource_list";
-/// `removal_policies` can identify a member by an id or address instead of by name. This key in the
-/// group's stored state records which member each such entry removed. See [`Removals::resolved`].
+/// The key under which [`Removals::resolved`] is saved in a group's stored state.
 pub(super) const RESOLVED: &str = "resolved";
 
 /// The result of applying `removal_policies`.
@@ -24,11 +23,10 @@ pub(super) struct Removals {
     pub(super) members: Vec<String>,
     /// The names of removed members, which are not reused.
     pub(super) removed: BTreeSet<String>,
-    /// For each `removal_policies` entry that gives an id or address instead of a name, the member
-    /// that the entry removed.
+    /// Maps each id or address in `removal_policies` to the name of the member that it matched.
     ///
-    /// The map is persisted, because an id cannot be resolved after its member is deleted. The
-    /// entries may be secret, so the keys are their digests.
+    /// The map is persisted, because an id cannot be resolved after its member is deleted. The ids
+    /// and addresses may be secret, so the keys are their digests.
     pub(super) resolved: BTreeMap<String, String>,
     /// All entries of `removal_policies`.
     pub(super) listed: BTreeSet<String>,
@@ -76,11 +74,12 @@ pub(super) fn apply(
         let references = deployed.references(before.path, &existing);
         unmatched.retain(|entry| !removals.match_reference(entry, &references, &label(entry)));
     }
-    // An entry can name a member by its physical id. For imported and older stacks, no record says
-    // which member such an entry removed, so it could be any previously removed member.
+    // If a physical id in `removal_policies` cannot be resolved, keep all previously removed names
+    // reserved. The id could belong to any of those members, because imported and older stacks have
+    // no record of the match.
     //
-    // Keep all those names marked as removed. If a name became available again, a new member would
-    // take it, and the highest-numbered member would be deleted to keep the group's size.
+    // Freeing a name would replace a live member. For example, freeing `1` in a group with members
+    // 0 and 2 would create member 1 and delete member 2.
     let is_unresolved = |entry: &String| {
         entry.parse::<usize>().is_err() && !removals.resolved.contains_key(&digest(entry))
     };
@@ -116,8 +115,8 @@ impl Removals {
     /// Removes the matching member, or returns `false` if none matches.
     ///
     /// An entry takes effect only in the revision that adds it. A later match causes only a
-    /// warning. Otherwise, a new member that happens to reuse a listed address would be deleted
-    /// without any template change.
+    /// warning. This protects a new member that happens to reuse a listed address from being
+    /// deleted without any template change.
     fn match_reference(&mut self, entry: &str, references: &MemberReferences, label: &str) -> bool {
         let Some(member) = references.members.get(entry) else {
             return false;
@@ -134,9 +133,11 @@ impl Removals {
         true
     }
 
-    /// Adds members with the lowest numbers that were not removed, until the group has `count`
-    /// members. Skips the names in `listed`, which `removal_policies` lists, because the next
-    /// update would delete such a member.
+    /// Fills the group to `count` members, trying the names `0`, `1`, ... in order and skipping
+    /// removed names.
+    ///
+    /// Also skips the entries of `removal_policies` (`listed`), because the next update would
+    /// delete a member with such a name.
     fn choose_members(&mut self, count: usize, listed: &BTreeSet<String>) {
         for name in all_names() {
             if self.members.len() == count {
@@ -156,8 +157,9 @@ fn number_of(name: &str) -> Option<usize> {
     (name.parse().ok()).filter(|number: &usize| number.to_string() == name)
 }
 
-/// Returns the exclusive upper bound of the member numbers, if `count` members are numbered from 0
-/// and skip `removed`. For example, 3 members without number 1 are 0, 2 and 3, so the result is 4.
+/// Returns the highest member number plus one, when `count` members are numbered from 0, skipping
+/// `removed`. For example, with `count = 3` and `removed = {1}`, the members are 0, 2 and 3, so the
+/// result is 4.
 fn end_of_numbers(count: usize, removed: &BTreeSet<String>) -> usize {
     let removed: BTreeSet<usize> = removed.iter().filter_map(|name| number_of(name)).collect();
     let skip = |end, number| end + usize::from(number < end);

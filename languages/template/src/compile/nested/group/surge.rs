@@ -1,13 +1,12 @@
 //! Computes how many members a rolling update adds to a scaling group to honour `min_in_service`.
 //!
-//! The new members are created first and stay in the group. To restore the group's size, an equal
-//! number of old members are deleted when the update has finished. Those old members are not
-//! updated.
+//! Each added member permanently replaces an old member. The new member is created first. The old
+//! member is not updated, and is deleted when the rolling update has finished.
 
 use serde_json::Value as Json;
 
 /// Returns how many extra members a rolling update must create so that `min_in_service` members
-/// stay available while a batch is updated. As many old members are deleted afterwards.
+/// stay available while a batch is updated. The same number of old members is deleted afterwards.
 ///
 /// `present` is the group's size before the update, and `size` is the size afterwards. Returns
 /// `None` if no member has to stay in service.
@@ -15,9 +14,9 @@ pub(super) fn exchanged_members(policy: &Json, present: usize, size: usize) -> O
     let number = |name: &str| usize::try_from(policy[name].as_u64()?).ok();
     let in_service = number("min_in_service")?.min(present).min(size);
     let batch_size = number("max_batch_size").unwrap_or(1).max(1).min(size);
-    // During the update, `in_service` members must be available in addition to the batch being
-    // updated. The group already has `max(present, size)` members at that time, because members
-    // that a resize adds or removes are running during the update. Return the shortfall.
+    // The update needs `in_service + batch_size` members, so add as many as are missing. If the
+    // group is also being resized, the larger size counts, because members are added before the
+    // update and removed after it.
     (in_service > 0).then(|| (in_service + batch_size).saturating_sub(present.max(size)))
 }
 

@@ -1,10 +1,11 @@
 //! Handles errors in the outputs of nested templates.
 //!
-//! A nested template is represented by a resource that evaluates the outputs that others reference.
-//! If such an output fails, that resource fails, and so does the stack.
+//! A generated resource evaluates all referenced outputs of a nested template. If any of those
+//! outputs fails, the resource fails, and so does the stack.
 //!
-//! That is too severe if only an output of the parent template holds the reference. The compiler
-//! therefore replaces the parent's output with the same error, which removes the reference.
+//! That is too severe if the failing output is only used by an output of the parent template. In
+//! that case, the compiler copies the error into the parent's output, replacing its expression. The
+//! nested output is then no longer referenced, so only the parent's output fails.
 
 use anneal_definition::value::Value;
 use anneal_definition::{CompiledOutput, Reference, body};
@@ -57,8 +58,8 @@ impl ExpandedResources {
         }
     }
 
-    /// Finds the first resource that references a nested template's output whose evaluation failed.
-    /// Returns the resource's index and the output's error.
+    /// Finds the first resource that references a failed output of a nested template. Returns the
+    /// resource's index and the output's error.
     pub(crate) fn find_needed_output_error(&self) -> Option<(usize, String)> {
         self.resources
             .iter()

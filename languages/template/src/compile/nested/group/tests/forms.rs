@@ -1,5 +1,5 @@
-//! Tests how a scaling group behaves differently depending on whether it was created through the
-//! Heat API.
+//! Tests the differences between scaling groups created through the Heat API and other scaling
+//! groups.
 
 use anneal_definition::nested::{COOLDOWN, MemberHealth, MemberReferences};
 
