@@ -199,9 +199,9 @@ fn mark_sensitive(value: &Value, paths: &Json) -> Result<Value, String> {
 
 /// Converts an entry of a state file's `sensitive_attributes` to a path into `value`.
 ///
-/// A dynamically typed value may still be wrapped as `{"value": ..., "type": ...}`. The wrapper
-/// disappears when the provider upgrades the state, so a path through the wrapper would no longer
-/// match. The path therefore stops at the wrapper, which marks the whole value as sensitive.
+/// Until the provider upgrades the state, a dynamically typed value may be wrapped as `{"value":
+/// ..., "type": ...}`. A path into that value then matches nothing, and the sensitive mark would be
+/// lost. Such a path is cut off at the wrapper, which marks the whole value.
 fn marked_path(value: &Value, steps: &Json) -> Option<(Path, Marks)> {
     let mut path = Path::default();
     for step in steps.as_array()? {

@@ -17,8 +17,8 @@ use super::{
 };
 use crate::submit::{StackReader as _, SubmitError};
 
-/// Maximum number of items in the `order` and `skip` lists of a plan's actions. The lists must fit
-/// in a single log entry and in the stack's database row.
+/// Maximum number of actions in a plan's `order` steps, and of instances in its `skip` list. Both
+/// must fit in a single log entry and in the stack's database row.
 const MAX_ORDERED_ACTIONS: usize = 10_000;
 
 /// Maximum number of dependencies between the steps of a plan. The dependencies take space both in

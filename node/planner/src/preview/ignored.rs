@@ -36,8 +36,9 @@ impl Planner<'_> {
         Ok(after)
     }
 
-    /// Given an update that changes only ignored properties, returns whether the engine will skip
-    /// the provider call. The call is still needed if the provider configuration has changed.
+    /// Returns whether the engine will skip the provider call for an update that only changes
+    /// properties listed in `ignore_changes`. The call is still needed if the provider
+    /// configuration has changed.
     pub(super) fn skips_ignored_update(
         &self,
         definition: &Definition,

@@ -47,7 +47,8 @@ impl Planner<'_> {
     pub(super) fn read_imports(&self, with_state: Vec<(Text, ExistingObject)>) -> ImportedObjects {
         let reads = with_state.into_iter().filter_map(|(name, object)| {
             let definition = self.declared(&name)?;
-            // Skip types with a derived id, because they have no external object to read.
+            // A type with `derived_id` exists only in Anneal's state, and has no external object to
+            // read.
             if definition.traits.derived_id {
                 return None;
             }
@@ -75,8 +76,8 @@ impl Planner<'_> {
 
     /// Returns whether another resource already manages the object to import.
     ///
-    /// When distinct objects share an id, a suffix is added to tell them apart. An id with a suffix
-    /// is thus known to name a different object, and the result is `false`.
+    /// Always returns `false` for an id that contains `ID_SUFFIX_SEPARATOR`. A suffix is only added
+    /// to an object that is known to be distinct from other objects with the same id.
     pub(super) fn is_owned(&self, definition: &Definition, object: &ExistingObject) -> bool {
         let (type_name, realm) = (&definition.type_name, definition.traits.realm);
         let id = &object.physical_id;
@@ -84,8 +85,9 @@ impl Planner<'_> {
         !id.contains(ID_SUFFIX_SEPARATOR) && self.replica().read(has_owner)
     }
 
-    /// Adds a note to `change` if it may affect an object that Anneal did not create, either by
-    /// adopting the object or by replacing an object that was just imported.
+    /// Adds a note to `change` if an object that Anneal did not create may be affected. There are
+    /// two cases: a create that may adopt an existing object, and the replacement of a newly
+    /// imported object.
     pub(super) fn note_foreign_objects(
         &self,
         definition: &Definition,

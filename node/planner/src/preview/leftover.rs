@@ -1,5 +1,8 @@
-//! Searches for leftover objects: objects that a lost cluster created and that this stack's
-//! resources would adopt. The search runs on this member and has no side effects.
+//! Searches for *leftover objects*. After disaster recovery, objects created by the previous (lost)
+//! cluster may be missing from this cluster's state. Resources adopt such objects instead of
+//! creating duplicates.
+//!
+//! The search runs on this member and has no side effects.
 
 use std::{collections::HashMap, pin::pin, sync::Arc, time::Duration};
 
@@ -27,8 +30,8 @@ use crate::submit::{
     values::{SecretScope, StackValues},
 };
 
-/// Timeout for the whole search, during which a user is waiting for the preview. Resources that are
-/// not reached in time are searched for when they are created.
+/// Timeout for the whole search, during which a user is waiting for the preview. For any resource
+/// not covered in time, the search happens later, just before the resource is created.
 const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Maximum number of resources per search. Any more would only use memory, because they would not
@@ -36,15 +39,16 @@ const SEARCH_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_SEARCH_TARGETS: usize = 10_000;
 const SEARCH_TIMED_OUT: &str = "the search timed out";
 
-/// A pending search for objects that a lost cluster left behind. `targets` lists the resources to
-/// search for. `results` starts with the outcomes that are known without searching.
+/// A prepared search for objects that were created before a disaster recovery and are missing from
+/// the state. `targets` lists the resources to search for. `results` initially holds the outcomes
+/// that are known without searching.
 #[derive(Default)]
 pub(crate) struct LeftoverSearch {
     targets: Vec<SearchTarget>,
     results: LeftoverResults,
 }
 
-/// Results of a search for objects that a lost cluster left behind, by resource name.
+/// The results of a `LeftoverSearch`, by resource name.
 #[derive(Default)]
 pub struct LeftoverResults {
     /// Physical ids of the objects that were found.
@@ -73,9 +77,8 @@ struct SearchTarget {
 }
 
 impl LeftoverSearch {
-    /// Prepares a search for objects that a lost cluster left behind. Covers the resources that
-    /// `difference` marks to adopt such objects. `values` resolves the references in their
-    /// properties, where known.
+    /// Prepares a search for the resources in `difference.imports` that are flagged with
+    /// `is_leftover`. `values` resolves the references in their properties, where known.
     ///
     /// # Errors
     ///
@@ -126,9 +129,8 @@ impl LeftoverSearch {
         Ok(search)
     }
 
-    /// Prepares a search for objects that a lost cluster left behind. While this cluster is paused,
-    /// some resources of `stack` may be waiting to adopt such objects. The search covers those
-    /// resources.
+    /// Prepares a search for the already submitted resources of `stack` that are waiting to adopt a
+    /// leftover object. Such adoptions stay pending while the cluster is paused.
     pub(crate) fn for_stack(
         evaluator: &dyn Evaluator,
         registry: &Registry,
@@ -197,8 +199,9 @@ impl LeftoverSearch {
         self.targets.extend(target);
     }
 
-    /// Returns whether the search has fewer than `MAX_SEARCH_TARGETS` resources. If the search is
-    /// full, records the result for `name` as timed out.
+    /// Returns whether the resource `name` can be added without exceeding `MAX_SEARCH_TARGETS`. If
+    /// not, reports `name` as timed out, because the search would not reach the resource in time
+    /// anyway.
     fn has_room_for(&mut self, name: &str) -> bool {
         let has_room = self.targets.len() < MAX_SEARCH_TARGETS;
         if !has_room {
@@ -276,9 +279,9 @@ type PendingAdoption = (Text, Digest, Option<Text>);
 
 /// Scans the page of resources that follows `after`.
 ///
-/// Returns the last name on the page (`None` if the page is empty) and the resources that are
-/// waiting to adopt a leftover object. Resources that will be created without a search are added to
-/// `unsearched`.
+/// Returns the last name on the page (`None` if the page is empty), and the resources that will
+/// look for an existing object to adopt. Resources that will create an object without that check
+/// are added to `unsearched`.
 fn pending_adoptions_after(
     state: &StateMachine,
     stack: StackId,
@@ -332,8 +335,8 @@ impl SearchTarget {
         Ok(Some(Self {
             name: name.to_owned(),
             type_name: type_name.to_owned(),
-            // Bind the provider to the current sandbox now. The search runs after the preview's
-            // blocking job has finished, when the sandbox is no longer in scope.
+            // Capture the sandbox now. `Sandbox::current` is only valid inside the preview's
+            // blocking job, and the provider is called after that job has finished.
             provider: anneal_provider::Sandbox::current().wrap(provider),
             host_bound: schema.is_host_bound(&known.properties),
             secrets: Secrets::at(&known.properties, &known.sensitive).texts,

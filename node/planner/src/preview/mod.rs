@@ -124,8 +124,8 @@ fn incomplete_warning(resource: &str, message: String) -> v1::Problem {
 
 /// The part of a preview that is computed on a blocking thread.
 pub(crate) struct Draft {
-    /// The preview's summary, still incomplete: actions are not counted yet, and `has_changes`
-    /// reflects only changes to the stored template and the stack options.
+    /// A partial summary, which the caller must complete. The action counts are not set, and
+    /// `has_changes` covers only the template and the stack options.
     pub(crate) summary: v1::PreviewSummary,
     pub(crate) resources: Vec<v1::PreviewResource>,
     /// Custom constraint checks that providers still have to perform.
@@ -216,9 +216,9 @@ impl PlanSources<'_> {
         let Some(expected) = header.plan_id.as_ref().filter(|it| **it != now) else {
             return Ok(effects);
         };
-        // The plan ids differ, but the plan may not be stale. The preview may have refreshed every
-        // object, as it does before the first background drift check. This plan refreshed only the
-        // changed objects, so try again with a full refresh.
+        // A mismatch does not yet prove that the client's plan is stale. This plan refreshed only
+        // the changed objects, but the preview may have refreshed all of them (the default until
+        // the first drift check). Compare again after a full refresh.
         if refresh == Refresh::Changed
             && let (refreshed, effects) = plan(Refresh::All)?
             && refreshed == *expected
@@ -284,8 +284,8 @@ impl PlanSources<'_> {
         let left =
             LeftoverSearch::for_change(frontend, registry, replica, &prepared.difference, values)?;
         Ok(match &prepared.base {
-            // A paused cluster runs no actions, so resources from earlier submissions have not yet
-            // adopted the objects that a lost cluster left behind. Search for their objects too.
+            // Also cover the resources of earlier submissions. A paused cluster runs no actions, so
+            // their adoptions are still pending.
             Some(now) if replica.read(StateMachine::is_paused) => left.merge(
                 LeftoverSearch::for_stack(frontend, registry, replica, now.id)?,
             ),

@@ -45,9 +45,9 @@ pub trait DriftMonitor: Send + Sync {
     /// Returns the id of the host that this member runs on.
     fn host(&self) -> &str;
 
-    /// Returns a time such that drift detection has read every object of `stack` at least once
-    /// since then, in milliseconds since the Unix epoch. Returns `None` if no drift check has
-    /// covered the stack yet.
+    /// Returns how fresh the drift data of `stack` is, as a Unix time in milliseconds. Every object
+    /// has been read at or after that time. Returns `None` if no drift check has covered the stack
+    /// yet.
     fn observed_ms(&self, stack: StackId) -> Option<u64>;
 
     /// Runs a drift check on `stack`: the engines read every object that has no pending work. The
@@ -84,8 +84,8 @@ impl<'a> Observations<'a> {
         }
     }
 
-    /// Returns this plan's drift check result for the instance, ready to commit. Returns `None` if
-    /// the object was not read, or matches both the template and the recorded state.
+    /// Returns the drift that planning found for the instance, ready to commit. Returns `None` if
+    /// the object was not read, or the read found nothing to record.
     pub(super) fn item(&self, id: InstanceId) -> Option<&ObserveItem> {
         Some(&self.found.get(&id)?.item)
     }
@@ -160,7 +160,7 @@ struct ReadTarget {
     reader: Reader,
 }
 
-/// Selects who reads an object's actual state for a plan.
+/// The component that reads an object's actual state for a plan.
 #[derive(Clone, Copy, PartialEq, Eq)]
 enum Reader {
     ThisMember,
@@ -175,8 +175,8 @@ impl Planner<'_> {
     /// read. Returns the resources that must be planned again as a result. Blocks until all reads
     /// finish.
     ///
-    /// An object that this member cannot reach must be read by an engine, and engines refresh only
-    /// whole stacks. Such objects are therefore skipped unless `is_whole_stack` is set.
+    /// Objects that this member cannot reach are skipped unless `is_whole_stack` is set. The only
+    /// way to read them is a drift check by the engines, which always covers the whole stack.
     pub(super) fn observe(&mut self, names: &[Text], is_whole_stack: bool) -> Vec<Text> {
         let targets = names.iter().filter_map(|name| self.read_target(name));
         let (local, remote): (Vec<_>, Vec<_>) =
@@ -223,8 +223,8 @@ impl Planner<'_> {
             let is_settled = resource.phase == Some(Phase::Settled);
             let reader = match observations.is_on_this_host(row) && self.runs(state, type_name) {
                 true => Reader::ThisMember,
-                // This member cannot read the object itself, and an engine's drift check covers
-                // only settled resources. Skip the object.
+                // Only a remote engine's drift check could read this object, but drift checks skip
+                // resources that have pending work.
                 false if !is_settled => return None,
                 false if has_engine(state, row, type_name) => Reader::Engine,
                 false => Reader::Unavailable,
@@ -242,8 +242,8 @@ impl Planner<'_> {
     /// Returns whether this member may read objects of `type_name` by calling the provider
     /// directly.
     ///
-    /// A member without an engine leaves built-in types to the other members' engines, unless none
-    /// of them offers the type.
+    /// If this member runs no engine, it reads a built-in type only as a last resort, when no
+    /// engine in the cluster supports the type.
     fn runs(&self, state: &StateMachine, type_name: &str) -> bool {
         if state.declared_types().contains_key(type_name) {
             return false;

@@ -56,7 +56,8 @@ impl Planner<'_> {
         policy.drift.unwrap_or(default) == DriftPolicy::Heal
     }
 
-    /// Returns whether the current instance is updated even if its properties are unchanged.
+    /// Returns whether the current instance needs an update for a reason other than changed
+    /// properties, such as drift or `always_update`.
     pub(super) fn needs_update(
         &self,
         name: &Text,
@@ -128,10 +129,10 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns whether drift caused a replacement that still awaits approval, although the drift is
-    /// now gone.
+    /// Returns whether a replacement that awaits approval has become unnecessary. This happens if
+    /// the replacement was meant to repair drift, and the drift has since disappeared.
     ///
-    /// In that case, a new submission retries the update. If the provider again requires a
+    /// The next submission then tries an in-place update instead. If the provider still requires a
     /// replacement, approval is requested again.
     fn is_held_drift_undone(
         &self,
@@ -144,9 +145,8 @@ impl Planner<'_> {
         else {
             return Ok(false);
         };
-        // Terraform objects are not looked up in `observations`, because planning their update
-        // already refreshed them. Such an object is in sync if that plan succeeded and found no
-        // drift.
+        // The second condition handles Terraform objects. They are refreshed while their update is
+        // planned, so the result is in `change` instead of `observations`.
         let is_in_sync = live.observations.is_held_in_sync(*id)
             || (is_hosted(&definition.type_name) && change.plan_error.is_none() && !change.drifted);
         let changes_nothing = change.action == "update"
@@ -217,9 +217,11 @@ impl Planner<'_> {
         let is_only_repaired =
             row.definition == definition.digest && self.repairs_drift(definition);
         match drift {
-            // The object is gone, so normally plan a create. The exception is an update that may
-            // replace the object and could run before the loss is recorded. The provider may then
-            // demand a replacement, unaware that the object is gone.
+            // The object is gone, so plan a create.
+            //
+            // Exception: keep a "may be replaced" change unless it is purely a drift repair. That
+            // update can start before the cluster records that the object is gone, so the provider
+            // may still demand a replacement.
             ReportedDrift::Vanished if !change.may_be_replaced || is_only_repaired => {
                 *change = self.plan_create(definition, false, &lookup)?;
             }

@@ -26,8 +26,7 @@ pub(super) struct PlannedChange {
     pub(super) attributes: Option<Values>,
     /// Names of the attributes that contain a secret.
     pub(super) secret_attributes: BTreeSet<String>,
-    /// The value that references to an imported object resolve to. Needed because the object is not
-    /// in the stored state yet.
+    /// The result of `get_resource` for an imported object, which is not in the stored state yet.
     pub(super) reference_id: Option<KnownValue>,
     /// The provider's planning error, for types whose changes cannot be predicted from the schema.
     pub(super) plan_error: Option<String>,
@@ -84,8 +83,8 @@ pub(super) struct ResourceInstances {
 }
 
 impl ResourceInstances {
-    /// Makes the most recently replaced instance current again if its replacement was never
-    /// created.
+    /// Makes the previous instance current again if an attempt to replace it failed before creating
+    /// a new object.
     ///
     /// For example, a change from definition A to B fails to create the new object, and the user
     /// then submits C. The state machine goes back to A's instance, so the plan must start from
@@ -131,7 +130,7 @@ impl PlannedChange {
         self.attributes.get_or_insert_default();
     }
 
-    /// Returns whether `get_resource` may return another value after the change.
+    /// Returns whether `get_resource` may return a different value after the change.
     pub(super) fn may_change_id(&self) -> bool {
         matches!(self.action, "create" | "replace") || self.may_be_replaced || self.id_may_change
     }

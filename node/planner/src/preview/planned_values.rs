@@ -1,5 +1,5 @@
-//! Resolves references to the values that resources will have after a change, as far as they have
-//! been planned.
+//! Resolves references during planning. A reference to a resource that has already been planned
+//! yields the value that the resource will have after the change.
 
 use anneal_definition::{KnownValue, Lookup};
 use anneal_resource::computed::NewValues;

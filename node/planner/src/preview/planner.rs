@@ -51,16 +51,16 @@ pub(super) struct Planner<'a> {
     pub(super) remove: Vec<Text>,
     /// Maps the new name of each renamed resource to its old name.
     pub(super) old_names: HashMap<Text, Text>,
-    /// Causes of actions besides the submitted change, such as drift and requested replacements.
-    /// `None` if the plan considers only the submitted change.
+    /// Additional inputs that can cause actions, such as drift and requested replacements. `None`
+    /// if the plan considers only the submitted change.
     pub(super) live: Option<LiveState<'a>>,
     pub(super) planned: BTreeMap<Text, (PlannedChange, Text)>,
     /// Parameter values, including provider secrets.
     pub(super) parameters: ParameterValues,
-    /// Objects that the change imports together with their provider state.
+    /// The objects to import for which the submission supplies provider state.
     imported: ImportedObjects,
-    /// The imports that the preview performs as a dry run, or `None` if the change does not adopt
-    /// an exported stack.
+    /// The objects to import as a dry run. `Some` only when previewing the adoption of an exported
+    /// stack.
     pub(super) rehearsed: Option<RehearsedImports>,
     /// Refreshed state of Terraform objects, or `None` if refreshing is disabled.
     pub(super) refreshed: Option<RefreshCache>,
@@ -111,9 +111,10 @@ impl<'a> Planner<'a> {
         Ok(planner)
     }
 
-    /// Creates a planner for the stack as currently declared, with an empty difference.
+    /// Creates a planner for the stack's current revision, with no submitted change.
     ///
     /// # Errors
+    ///
     /// Returns an error if storage cannot be read.
     pub(super) fn for_stored_stack(
         evaluator: &'a dyn Evaluator,
@@ -167,9 +168,9 @@ impl<'a> Planner<'a> {
         self.planned.get(name)
     }
 
-    /// Plans the resource `name` against its stored definition, while the stack is already applying
-    /// a change. References resolve to the values planned so far. Set `is_replaced` if the resource
-    /// is certain to be replaced.
+    /// Predicts the remaining action for the resource `name` during an apply, using the committed
+    /// definition. References resolve to the values planned so far. Set `is_replaced` if the
+    /// resource is certain to be replaced.
     pub(super) fn plan_converging(
         &mut self,
         name: &Text,
@@ -185,12 +186,12 @@ impl<'a> Planner<'a> {
         };
         if !is_hosted(&definition.type_name) {
             // Only Terraform providers predict which attributes will change. For other types,
-            // assume that all attributes stay the same. Assuming a change could delete a dependent
-            // needlessly.
+            // assume that all attributes stay the same. The opposite assumption could cause a
+            // dependent to be deleted needlessly.
             change.attributes = None;
         } else if is_replaced || matches!(change.action, "create" | "take_back") {
-            // A create may be the second half of a replacement whose old object is already deleted.
-            // Predict the new object's attributes for creates as well as for replacements.
+            // Treat a create like a replacement, because a replacement looks like a create once its
+            // old object has been deleted.
             let after = evaluate(self.evaluator, &definition.body, &lookup)?;
             self.plan_replacement_attributes(&definition, &after, &mut change);
             self.mark_secret_attributes(&definition, &after, &mut change);
@@ -236,8 +237,8 @@ impl<'a> Planner<'a> {
         self.plan_in_order(seeds, affected)
     }
 
-    /// Plans a subset of the resources that the change affects: those that match `is_target`, and
-    /// their direct and indirect dependencies.
+    /// Plans only the resources that match `is_target`, and their transitive dependencies. Skips
+    /// resources that the change does not affect.
     pub(super) fn propagate_towards(
         &mut self,
         is_target: impl Fn(&Self, &Text) -> bool,
@@ -322,7 +323,7 @@ impl<'a> Planner<'a> {
         Ok(Some((change, definition.type_name.clone())))
     }
 
-    /// Returns whether the difference changes the stored definition of the resource.
+    /// Returns whether the submission changes the resource's definition.
     pub(super) fn is_redefined(&self, name: &Text, definition: &Definition) -> bool {
         let stored = |stack| self.replica.desired(stack, self.stored_name(name));
         self.set.contains_key(name)

@@ -25,9 +25,11 @@ pub(crate) fn affects_protected_stack(replica: &Replica, prepared: &PreparedChan
 }
 
 /// Rejects a change that removes stateful resources from a protected stack, even if the change also
-/// lifts the protection. Renamed and retained resources keep their objects, and may be removed.
+/// lifts the protection. Renaming a resource, or removing a resource whose object is retained, is
+/// allowed because no object is deleted.
 ///
 /// # Errors
+///
 /// Returns [`SubmitError::RemovesStateful`] with the names of the resources.
 pub(crate) fn check_removals(
     replica: &Replica,
@@ -69,10 +71,11 @@ pub(crate) fn check_removals(
     }
 }
 
-/// Rejects a change that would remove or replace a protected object, as far as planning can predict
-/// replacements.
+/// Rejects a change that would remove or replace a protected object. Detects only the replacements
+/// that can be predicted at plan time.
 ///
 /// # Errors
+///
 /// Returns [`SubmitError::Protected`] for the first replaced resource, or the error of
 /// [`check_removals`].
 pub(crate) fn check_protected(
@@ -86,8 +89,8 @@ pub(crate) fn check_protected(
     check_removals(replica, current, &prepared.difference)?;
     let owned = with_difference(prepared, prepared.difference.clone());
     let mut planner = Planner::new(compiler, replica, owned)?;
-    // Skip the refresh so that submissions never wait for a cloud API. A replacement caused by
-    // drift is rejected later, during convergence.
+    // Skip the refresh so that submissions never wait for a cloud API. This can miss a replacement
+    // caused by drift, but protection is checked again when the change is applied.
     planner.refreshed = None;
     planner.propagate_towards(Planner::was_protected)?;
     let mut planned = planner.planned.iter();
@@ -122,10 +125,12 @@ impl Planner<'_> {
     /// Returns whether the submission must be rejected because it replaces the protected resource
     /// `name`.
     ///
-    /// If a replacement depends on a value that is not known yet, the submission is normally
-    /// accepted, and protection is enforced during convergence. Such a submission is still rejected
-    /// in two cases, where no later check would catch the replacement: the unknown value comes from
-    /// an object that is itself replaced, or the change removes the protection.
+    /// A certain replacement is always rejected. A possible replacement, which depends on an
+    /// unknown value, is normally left to the protection check at apply time.
+    ///
+    /// That later check would miss two cases, so they are rejected now. In the first, the unknown
+    /// value comes from an object that is itself replaced. In the second, the change also removes
+    /// the protection.
     fn is_rejected(&self, name: &Text, change: &PlannedChange) -> bool {
         let is_replaced = change.action == "replace"
             || (change.may_be_replaced

@@ -29,7 +29,8 @@ use crate::submit::{StackReader as _, SubmitError};
 pub(super) type ResultCache = RefCell<HashMap<Text, Result<ObjectState, String>>>;
 
 impl Planner<'_> {
-    /// Replaces the planned attributes of an existing read-only resource with its current result.
+    /// Reads an existing read-only resource (such as a data source) again, and uses the result as
+    /// its planned attributes.
     pub(super) fn plan_read_only(
         &self,
         name: &Text,
@@ -84,8 +85,8 @@ impl Planner<'_> {
     }
 
     /// Returns whether the `stored` and newly `found` attributes of a read-only resource are
-    /// equivalent. An attribute may differ if it is ignored and no resource references it, as with
-    /// a provider's access token.
+    /// equivalent. Disregards attributes that are listed in `ignore_changes` and that no resource
+    /// references, such as a provider's access token.
     fn is_same_result(
         &self,
         name: &Text,
@@ -140,8 +141,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Returns a dependency of the read-only resource whose object the plan changes. After that
-    /// change, reading the resource may give a different result than it does now.
+    /// Returns the first dependency of `definition` that has a planned change to an external
+    /// object. Reading the read-only resource before that change could give an outdated result.
     fn pending_dependency<'d>(&self, definition: &'d Definition) -> Option<&'d Text> {
         let referenced = definition.references.iter().map(|it| &it.resource);
         definition.depends_on.iter().chain(referenced).find(|name| {
@@ -154,9 +155,8 @@ impl Planner<'_> {
         })
     }
 
-    /// Fetches the current result of a read-only resource, such as a data source. Sends the same
-    /// provider request as an engine would, which has no side effects. Blocks until the provider
-    /// responds.
+    /// Reads a read-only resource, such as a data source, with the same provider request that an
+    /// engine would send. The request has no side effects. Blocks until the provider responds.
     fn reread(
         &self,
         name: &Text,

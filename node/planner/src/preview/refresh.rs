@@ -23,7 +23,7 @@ use super::{planner::Planner, read_call::MAX_CONCURRENT_READS};
 use crate::submit::SubmitError;
 
 /// The result of reading an object from its provider. `Ok(None)` means that the object no longer
-/// exists. If the read is skipped, the `ObjectState` holds only the provider's private data.
+/// exists. A skipped read yields an `ObjectState` in which only `private` is set.
 type RefreshResult = Result<Option<ObjectState>, String>;
 
 /// Caches refresh results, so that each object is read once even if its resource is planned
@@ -31,8 +31,7 @@ type RefreshResult = Result<Option<ObjectState>, String>;
 pub(super) type RefreshCache = RefCell<HashMap<InstanceId, RefreshResult>>;
 
 /// An attribute that was changed outside Anneal, with its actual value and its value after the
-/// update. The old and new definitions may agree on this attribute, so comparing only those would
-/// not show the change.
+/// update. Tracked separately because a diff of the old and new definitions does not show drift.
 pub(super) struct DriftedAttribute {
     pub(super) name: String,
     pub(super) actual: Json,

@@ -30,13 +30,13 @@ use super::{
 };
 use crate::submit::SubmitError;
 
-/// The only provider whose imports a preview can perform as a dry run. Its `import` modifies
-/// nothing when called with a read-only context.
+/// The only provider that supports dry-run imports. Its `import` modifies nothing when called with
+/// a read-only context.
 const REHEARSING_SOURCE: &str = "openstack";
 /// Placeholder for the stack's id when previewing the adoption of an exported stack.
 ///
-/// The adopted stack will get a new id. The placeholder also differs from the old id, so the
-/// preview shows a change for every object that contains the old id.
+/// Adoption assigns a new id, which is not known yet. With the placeholder, the preview correctly
+/// shows a change for every object that embeds the stack's id.
 const NEW_STACK_ID: &str = "(new stack id)";
 
 /// The objects that the preview imports as a dry run, by resource name.
@@ -47,8 +47,8 @@ pub(super) type RehearsedImports = HashMap<Text, ExistingObject>;
 type Inspected = (ObjectState, Vec<PropertyDifference>);
 
 impl Planner<'_> {
-    /// Removes and returns the `imports` that a preview can perform as a dry run, because their
-    /// providers import without side effects.
+    /// Removes and returns the entries of `imports` that have no side effects, and so can run
+    /// during a preview.
     pub(super) fn take_rehearsed(&self, imports: &mut Vec<Import>) -> RehearsedImports {
         let can_rehearse = |import: &mut Import| {
             let definition = self.declared(&import.resource);
@@ -188,8 +188,8 @@ fn refusal(reason: String) -> PlannedChange {
     }
 }
 
-/// Imports the object as a dry run, then compares it with its definition as the first drift check
-/// after a real import would.
+/// Imports the object as a dry run, then compares the object with its definition. Predicts the
+/// drift that would be found after a real import.
 async fn inspect(
     provider: &dyn Provider,
     ctx: &CallContext,

@@ -177,9 +177,9 @@ impl Planner<'_> {
             Ok((_, attributes)) => planned_change.attributes = Some(attributes),
             Err(error) => {
                 self.plan_from_schema(definition, &changed, &mut planned_change);
-                // The schema is not a sufficient fallback if the type's provider has a
-                // configuration. Only the provider knows whether a changed configuration moves the
-                // object, so record the error.
+                // The provider failed to plan, so the action above was guessed from the schema. The
+                // guess is not good enough for a configurable provider: only the provider knows
+                // whether new settings move the object. Report the failure in that case.
                 let is_configured = self.schema(type_name).is_some_and(|it| it.source.is_some());
                 if is_hosted(type_name) || is_configured {
                     planned_change.set_plan_error(error);
@@ -259,9 +259,9 @@ impl Planner<'_> {
         }
     }
 
-    /// Records the attributes of the replacement object that are known in advance. Terraform
-    /// providers report them when the replacement is planned as a create. This avoids replacing
-    /// dependents that only refer to an unchanged value, such as a name.
+    /// Predicts the attributes of a replacement object, by asking its Terraform provider to plan a
+    /// create. A dependent that only references an unchanged attribute, such as a name, then need
+    /// not be replaced.
     pub(super) fn plan_replacement_attributes(
         &self,
         definition: &Definition,
@@ -279,8 +279,8 @@ impl Planner<'_> {
             Ok((_, known)) => known,
             Err(error) => return planned_change.set_plan_error(error),
         };
-        // The provider's plan omits secret attributes. Treat a declared string property that is
-        // missing from the plan as a secret, and assume that it keeps its declared value.
+        // The provider's plan omits secret attributes. If a string property has no planned
+        // attribute of the same name, assume that the attribute is secret and equals the property.
         for (name, value) in &after.properties {
             if value.is_string() && !known.contains_key(name) {
                 known.insert(name.clone(), value.clone());
@@ -314,7 +314,8 @@ impl Planner<'_> {
         drifted: Vec<DriftedAttribute>,
     ) -> Result<Vec<v1::PropertyChange>, SubmitError> {
         let applied = evaluate(self.evaluator, applied_body, &self.values())?;
-        // Also mask old values that can no longer be resolved, because they may have been secrets.
+        // Also mask `applied.unknown`. Those parts of the old definition can no longer be
+        // evaluated, so whether they were secret is unknown.
         let secret = [&applied.sensitive, &applied.unknown, &after.sensitive];
         let mask = SecretMask {
             pointers: secret.into_iter().flatten().cloned().collect(),
@@ -420,7 +421,7 @@ impl Planner<'_> {
     }
 }
 
-/// Returns the state of an instance as a provider's plan needs it.
+/// Builds the `Prior` state of an instance for a provider's plan request.
 pub(super) fn prior_state<'a>(
     row: &'a InstanceRow,
     properties: Option<&'a Values>,

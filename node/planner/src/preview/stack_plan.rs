@@ -35,7 +35,7 @@ pub(super) enum Refresh {
     All,
 }
 
-/// The inputs of a plan besides the prepared change.
+/// Options that control how a stack is planned.
 pub(super) struct PlanOptions<'a> {
     pub(super) refresh: Refresh,
     /// Resources or groups to replace even if their definitions are unchanged.
@@ -51,9 +51,9 @@ pub(super) struct StackPlan {
     /// The planned actions that may differ between two plans of the same template and stored stack,
     /// for example because of drift. These actions are hashed into the plan id.
     pub(super) varying: Vec<v1::PreviewResource>,
-    /// Digests that are mixed into the plan id, so that the apply detects values that have changed
-    /// since the preview. They cover two kinds of values: current values of Terraform objects that
-    /// the plan would overwrite, and new values that come from read-only resources.
+    /// Digests that are mixed into the plan id, so that the plan becomes stale if a value changes
+    /// after the preview. They cover the Terraform attributes that the plan would overwrite, and
+    /// the results of read-only resources.
     pub(super) value_digests: Vec<Digest>,
     /// Set if a provider failed to produce a plan. The plan cannot be applied in that case.
     pub(super) plan_error: Option<SubmitError>,
@@ -70,7 +70,7 @@ pub(super) struct StoredResource {
     pub(super) type_name: Text,
     /// Whether the stored revision has a definition for the resource.
     pub(super) is_defined: bool,
-    /// Whether the resource may need an action even if the difference does not affect it.
+    /// Whether the resource may need an action even if the submission does not change the resource.
     has_pending_work: bool,
     is_on_hold: bool,
 }
@@ -137,8 +137,8 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Checks the objects that the plan would change for drift, and plans the drifted resources
-    /// again. That can affect more objects, so this repeats until no new drift is found.
+    /// Runs a drift check on each object with a planned change, and plans the drifted resources
+    /// again. The new plans can affect more objects, so this repeats until no new drift is found.
     fn reread_changed(&mut self) -> Result<(), SubmitError> {
         loop {
             let changed = self.planned.iter().filter(|(_, (change, _))| {
@@ -178,7 +178,7 @@ impl<'a> Planner<'a> {
         }
     }
 
-    /// Reports the resources that have not been planned as unchanged.
+    /// Adds an `unchanged` entry for each resource in `kept` that has no planned change yet.
     fn plan_remaining(&mut self, kept: Vec<StoredResource>) {
         for resource in kept {
             let unchanged = || (PlannedChange::new("unchanged"), resource.type_name);

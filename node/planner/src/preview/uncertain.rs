@@ -1,4 +1,4 @@
-//! Plans for property values that are known only after apply. Such a value may force a replacement.
+//! Handles property values that are known only after apply. Such a value may force a replacement.
 //! To avoid reporting replacements needlessly, this module also determines which values are certain
 //! to stay the same.
 
@@ -62,10 +62,9 @@ impl Planner<'_> {
             .map(|pointer| property_path(&after.properties, pointer))
             .collect();
         if change.action == "replace" {
-            // Some providers assume that every unknown value will change, and plan a replacement.
-            // If unknown values are the only cause, report "may be replaced" instead. Keep the
-            // definite replacement if a value comes from an object that is being created or
-            // replaced.
+            // Some providers plan a replacement whenever a value is unknown, although the value may
+            // turn out unchanged. If unknown values are the only cause, downgrade "replace" to "may
+            // be replaced". Do not downgrade if a referenced object is being created or replaced.
             let is_unknown =
                 |path: &PropertyPath| (unknown.iter()).any(|it| it.covers(path) || path.covers(it));
             let has_new_source =
@@ -90,9 +89,8 @@ impl Planner<'_> {
         Ok(())
     }
 
-    /// Asks whether changing the properties in `names` would replace the object, and returns the
-    /// properties that would force the replacement. Not needed for Terraform types, whose providers
-    /// include this information in their plans.
+    /// Returns the properties in `names` that would force a replacement if their values changed.
+    /// Not needed for Terraform types, whose providers include this information in their plans.
     pub(super) fn forcing_if_changed(
         &self,
         definition: &Definition,
@@ -135,9 +133,8 @@ impl Planner<'_> {
         })
     }
 
-    /// Returns whether the object may be deleted because a dependency is replaced with
-    /// delete-before-create. Such a replacement can delete dependents even if no value that they
-    /// reference changes.
+    /// Returns whether the delete-before-create replacement of a dependency might also delete this
+    /// object. That can happen even if none of the referenced values changes.
     fn may_cascade(&self, definition: &Definition) -> bool {
         let may_delete_first = |reference: &Reference| {
             let name = &reference.resource;
@@ -152,8 +149,8 @@ impl Planner<'_> {
         definition.traits.replace_only && definition.references.iter().any(may_delete_first)
     }
 
-    /// Adds to `change` the attribute values that are predictable although the provider's plan
-    /// omits them. Applies only to existing objects of non-Terraform types.
+    /// Fills in predictable attribute values that are missing from the provider's plan. Applies
+    /// only to existing objects of non-Terraform types.
     pub(super) fn plan_known_values(
         &self,
         definition: &Definition,
@@ -227,11 +224,11 @@ fn is_known(after: &PartlyEvaluated, property: &str) -> bool {
     unknown.all(|pointer| relative_pointer(pointer, property).is_none())
 }
 
-/// Predicts the outputs of a nested template or group.
+/// Predicts the outputs of a nested template or group, and whether its `get_resource` value may
+/// change.
 ///
-/// An internal resource represents the template or group, and holds the outputs in its `attributes`
-/// property. Known outputs are copied to `change`, even if other outputs are unknown. Also records
-/// whether the resource's reference id may change.
+/// The compiler represents the template or group as a resource whose `attributes` property holds
+/// the outputs. Each known output is copied to `change`, even if other outputs are unknown.
 fn plan_nested_values(after: &PartlyEvaluated, change: &mut PlannedChange) {
     let unknown: Vec<&str> = (after.unknown.iter())
         .filter_map(|pointer| relative_pointer(pointer, "attributes"))

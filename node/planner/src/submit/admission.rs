@@ -27,7 +27,8 @@ pub(crate) struct Admission {
 }
 
 impl Admission {
-    /// Returns `None` if the namespace has no policy.
+    /// Creates a checker for the policy of `namespace`. Returns `None` if the namespace has no
+    /// policy.
     pub(crate) fn of(
         replica: &Replica,
         registry: &Arc<Registry>,
@@ -61,8 +62,8 @@ impl Admission {
 
     /// Checks a change to the stack `name` against the namespace's allow-lists and limits.
     ///
-    /// Returns `Some` with the stack's current version if the whole stack is compliant both before
-    /// and after the change. The caller can cache that fact.
+    /// If the whole stack is compliant both before and after the change, returns the stack's
+    /// current version. The caller can use that version to update the `CompliantStacks` cache.
     pub(crate) fn check(
         &self,
         name: &str,
@@ -78,11 +79,11 @@ impl Admission {
         Ok(base)
     }
 
-    /// Decides whether a policy check can be limited to the resources in `difference`. If so,
-    /// returns the stack's current version.
+    /// Returns the stack's current version if only the resources in `difference` need a policy
+    /// check. Returns `None` if a full check is needed.
     ///
-    /// The stored resources must already satisfy the allow-lists, and `difference` must not change
-    /// their plugins.
+    /// The shortcut requires that the stored resources already satisfy the allow-lists, and that
+    /// `difference` does not switch them to different provider plugins.
     fn compliant_base(&self, stack: StackId, difference: &Difference) -> Option<StackVersion> {
         let revision = || self.replica.read(|it| Some(it.stack(stack)?.row.revision));
         let version = StackVersion {
@@ -90,9 +91,9 @@ impl Admission {
             revision: revision().filter(|_| self.policy.has_allow_lists())?,
             policy_version: self.policy_version,
         };
-        // A large change updates the stored resources gradually. In the meantime, an old
-        // declaration can still create an object, although the scan no longer sees that
-        // declaration. Do not report the stack as compliant until the change is fully applied.
+        // Never report a stack as compliant while a large change is only partly applied.
+        // `check_stack` would see only the new definitions, but the old definitions can still
+        // create objects until the change is complete.
         let scan = || {
             !self.replica.read(|state| state.has_pending_changes(stack))
                 && self.compliance().check_stack(stack).is_ok()
@@ -119,8 +120,8 @@ impl Compiler {
         self.admission =
             Admission::of(replica, &self.registry, &self.compliant, namespace).map(Arc::new);
         if let Some(admission) = &self.admission {
-            // Disable the custom constraints of providers that the policy forbids. Checking such a
-            // constraint would call the provider even if no resource uses it.
+            // Disable the custom constraints of forbidden providers. Otherwise, a template could
+            // call such a provider through a constraint, without declaring any of its resources.
             self.checkers.retain(|provider| {
                 let schemas = provider.schemas().iter();
                 let mut sources = schemas.filter_map(|schema| schema.source.as_deref());

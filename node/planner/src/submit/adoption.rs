@@ -22,7 +22,8 @@ use super::{
     reader::{CurrentStack, StackReader, each_desired},
 };
 
-/// Returns the property that lets a create of the type adopt an existing object.
+/// Returns the name of the boolean property that allows a new resource of this type to adopt an
+/// existing object.
 pub(crate) fn adoption_property(type_name: &str) -> Option<&'static str> {
     match type_name {
         "Anneal::File" => Some("overwrite"),
@@ -77,9 +78,9 @@ pub(super) fn disable_rollback(
 struct RollbackScope<'a> {
     stored: &'a dyn StackReader,
     base: Option<&'a CurrentStack>,
-    /// Maps each changed resource, and each of its transitive dependents, to the digest of the
-    /// definition that a rollback would restore. `None` means that the rollback would remove the
-    /// resource.
+    /// The definition digests in the last converged revision, which a rollback would restore.
+    /// Covers the changed resources and their transitive dependents. `None` means that a rollback
+    /// would remove the resource.
     settled: BTreeMap<Text, Option<Digest>>,
 }
 
@@ -93,7 +94,7 @@ impl<'a> RollbackScope<'a> {
         let stored_definition = |name: &str| stored.desired(base?.id, name)?.definition;
         if let Some(current) = base.filter(|it| it.settled_revision == Revision(0)) {
             // No revision has converged yet, so a rollback would remove every resource. List the
-            // resources directly, because the first revision has no history.
+            // resources directly, because `resource_history` has no entries for the first revision.
             each_desired(stored, current.id, |name, _| {
                 settled.insert(name, None);
             });
@@ -130,8 +131,9 @@ impl<'a> RollbackScope<'a> {
         })
     }
 
-    /// Returns the first resource that could adopt an existing object: the change may create or
-    /// replace the resource, and a property such as `adopt` may be true.
+    /// Returns the first resource that could adopt an existing object when the change creates or
+    /// replaces the resource. Adoption is possible if a property such as `adopt` is true or not
+    /// known yet.
     fn first_adopting(
         &self,
         compiler: &Compiler,
@@ -178,8 +180,8 @@ impl<'a> RollbackScope<'a> {
         let (Some(property), Some(schema)) = (adoption_property(type_name), schema) else {
             return Ok(false);
         };
-        // If evaluation fails, assume that the resource may adopt an object. The definition may
-        // become valid once the referenced values have changed.
+        // If evaluation fails, the adoption property is unknown, so assume that it is enabled. The
+        // same evaluation may succeed at apply time, once the referenced values have changed.
         let evaluate = |body: &[u8]| compiler.frontend.evaluate_partial(body, lookup).ok();
         let Some(after) = evaluate(body) else {
             return Ok(true);

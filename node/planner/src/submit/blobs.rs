@@ -117,7 +117,8 @@ pub(crate) fn template_head(head: &proto::Head) -> template::Head {
     }
 }
 
-/// Reads a stack's *head*, the stored part of its template that belongs to no resource, by digest.
+/// Reads the head blob with the given `digest`. A stack's *head* is its template without the
+/// resources.
 ///
 /// # Errors
 ///
@@ -213,8 +214,8 @@ mod tests {
 
     use super::*;
 
-    /// An encoded head, parameters and fragment joined together, so that a random slice can
-    /// resemble any kind of blob.
+    /// Concatenated samples of the three blob formats (head, parameters and fragment), so that a
+    /// random slice can resemble any of them.
     const STORED: &[u8] = b"\x0a\x13{\"description\":\"d\"}\x12\x01e\x1a\x0e\x0a\x01x\x1a\x01b\x22\x06\x0a\x01r\x12\x01a\
         \x22\x01d\x0a\x08\x0a\x01p\x12\x011\x18\x01\x0a\x0c{\"type\":\"T\"}\x12\x01p\x1a\x06\x0a\x01f\x12\x01x";
 

@@ -1,10 +1,12 @@
 //! Caches data that is derived from a stack's desired resources, such as the index for incremental
 //! compilation.
 //!
-//! A value is added when a change is prepared. That change may never be applied, because it is a
-//! preview or is rejected. The first lookup therefore checks the stack's history to confirm that
-//! exactly this change was applied. As a result, the cache needs no invalidation, and does not
-//! depend on proposals or leadership.
+//! An entry is added speculatively when a change is prepared. The change may never be applied,
+//! because it is a preview or is rejected. Before using an entry, the first lookup therefore checks
+//! in the stack's history that the entry's change produced the current revision.
+//!
+//! Because lookups validate entries, the cache needs no notification of failed proposals or leader
+//! changes.
 
 use std::{
     collections::VecDeque,
@@ -59,9 +61,8 @@ impl<T> Clone for StackCache<T> {
 }
 
 impl<T> StackCache<T> {
-    /// Caches `value` for the revision that would result from applying `difference` to `base`. If
-    /// that change is never applied, the value is never used. `bytes` is the value's size in
-    /// memory.
+    /// Caches `value` for the stack's next revision. The value is only used if that revision turns
+    /// out to be `base` plus `difference`. `bytes` is the value's size in memory.
     pub(crate) fn offer(
         &self,
         header: &v1::SubmitHeader,
@@ -97,8 +98,8 @@ impl<T> StackCache<T> {
 
     /// Returns the value cached for the stack's `current` revision, if any.
     ///
-    /// A cached value must match the stored stack. To verify this, the first lookup after a change
-    /// reads all resources of that change.
+    /// The first lookup of a revision is slower. It reads the changed resources from storage, to
+    /// confirm that they match the `difference` that was passed to `offer`.
     pub(crate) fn get(
         &self,
         header: &v1::SubmitHeader,

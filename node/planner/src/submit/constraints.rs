@@ -111,8 +111,8 @@ struct ValueLocation {
 #[derive(Default)]
 pub struct ConstraintResults {
     violations: Vec<(ValueLocation, ProblemMessage)>,
-    /// Checks that neither passed nor failed, keyed by the reason. Each value holds the template
-    /// location of the first such check, and the names of the constraints involved.
+    /// The inconclusive checks, grouped by the reason why they gave no answer. Each value holds the
+    /// template location of the first such check, and the names of the constraints involved.
     inconclusive: BTreeMap<String, (v1::Problem, BTreeSet<String>)>,
 }
 
@@ -123,10 +123,12 @@ impl fmt::Debug for ConstraintChecks {
 }
 
 impl ConstraintChecks {
-    /// Collects the checks for the parameters and resources that `difference` sets. `document` is
-    /// the template's name, and `values` holds all parameter values, including provider secrets.
+    /// Collects the custom constraints to check for the parameters and resources in a change.
+    /// `document` is the template's name, and `values` holds all parameter values, including
+    /// provider secrets.
     ///
     /// # Errors
+    ///
     /// Returns [`SubmitError::Invalid`] if a parameter uses a misspelled constraint.
     pub(crate) fn for_change(
         compiler: &Compiler,
@@ -282,8 +284,8 @@ impl ConstraintChecks {
             return;
         }
         self.checks.push(PendingCheck {
-            // Bind the provider to the current sandbox now. The check runs after the compilation
-            // job has finished, when the sandbox is no longer in scope.
+            // Capture the sandbox now. `Sandbox::current` is only valid inside the compilation job,
+            // and the check runs after that job has finished.
             provider: anneal_provider::Sandbox::current().wrap(provider),
             configured: Arc::clone(&self.configured[config_index]),
             constraint: constraint.to_owned(),
@@ -391,10 +393,11 @@ impl ConstraintResults {
         }
     }
 
-    /// Returns a warning for each reason why checks were inconclusive. `document` is the template
-    /// source, used to resolve positions.
+    /// Converts the inconclusive checks to warnings, merging those with the same cause. `document`
+    /// is the template source, used to resolve positions.
     ///
     /// # Errors
+    ///
     /// Returns [`SubmitError::Invalid`] with the values that violate a constraint.
     pub fn into_warnings(
         self,

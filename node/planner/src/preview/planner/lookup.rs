@@ -14,8 +14,7 @@ use crate::preview::planned_change::ResourceInstances;
 use crate::submit::{StackReader as _, SubmitError, values::read_value};
 
 impl<'a> Planner<'a> {
-    /// Returns the name under which the resource is currently stored, which differs if the change
-    /// renames it.
+    /// Returns the resource's old name if the change renames the resource, and `name` otherwise.
     pub(in crate::preview) fn stored_name<'n>(&'n self, name: &'n str) -> &'n str {
         self.old_names.get(name).map_or(name, |before| before)
     }

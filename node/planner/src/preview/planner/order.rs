@@ -39,8 +39,9 @@ impl Planner<'_> {
         let removed: HashSet<&Text> = self.remove.iter().collect();
         topological_order(seeds, |name| {
             let mut dependents = self.replica.dependents(stack, name);
-            // Stored dependencies are outdated for resources that the change redefines or removes.
-            // Drop those dependents, and add the dependents from the new definitions.
+            // A stored dependent that the change redefines or removes may no longer depend on
+            // `name`. Drop all such resources, then add those whose new definitions do depend on
+            // `name`.
             dependents.retain(|it| !self.set.contains_key(it) && !removed.contains(it));
             dependents.extend(declared.get(name).into_iter().flatten().copied().cloned());
             dependents

@@ -22,8 +22,8 @@ pub(crate) struct StackVersion {
 
 /// Caches the latest version of each stack that is known to satisfy its namespace's policy.
 ///
-/// A cached version stays compliant, because any new object comes from a declaration that was
-/// already checked.
+/// Creating objects does not invalidate an entry. Within a version, objects are only created from
+/// the definitions that were already checked.
 #[derive(Default)]
 pub(crate) struct CompliantStacks(Mutex<HashMap<StackId, StackVersion>>);
 
