@@ -48,7 +48,7 @@ impl<K: Ord + Copy, T> FairQueue<K, T> {
         self.queues.get(key)?.front()
     }
 
-    /// Removes the first item of the next key in round-robin order.
+    /// Picks the next key in round-robin order, and pops the front of that key's queue.
     pub(crate) fn pop(&mut self) -> Option<(K, T)> {
         let key = self.rotation.pop_front()?;
         let queue = self.queues.get_mut(&key)?;

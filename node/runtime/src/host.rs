@@ -73,8 +73,8 @@ impl Host {
     }
 
     /// Returns whether the host id `host` names the same machine as the automatically `detected`
-    /// id. `host` may be a raw machine id, as Anneal's first release stored, whereas `detected` is
-    /// hashed.
+    /// id. `detected` is hashed, but `host` may not be, because Anneal's first release stored raw
+    /// machine ids.
     pub fn matches_detected_id(host: &str, detected: &str) -> bool {
         host == detected || hashed(host) == detected
     }
@@ -161,8 +161,8 @@ mod tests {
                 && Host::matches_detected_id(BARE, &host.id)
         );
         assert!(!Host::matches_detected_id("web", &host.id));
-        // Anneal's first release used the raw machine id as the host id, even `uninitialized`. That
-        // value must still be recognized.
+        // Anneal's first release used the raw machine id as the host id, even if that was the
+        // placeholder `uninitialized`. Such a host id must still be recognized.
         let early = Host::from(None, "uninitialized\n", "web");
         assert_eq!(early.id, "web");
         assert_eq!(early.unhashed.as_deref(), Some("uninitialized"));

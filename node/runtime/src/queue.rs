@@ -16,9 +16,9 @@ use anneal_store::replica::Replica;
 /// For each stack, the work at the head of its ready queue and the time it was first seen there.
 static QUEUE_HEADS: Mutex<BTreeMap<StackId, (Work, Instant)>> = Mutex::new(BTreeMap::new());
 
-/// Estimates how long ready work has been waiting for dispatch. Returns the longest time for which
-/// the same item has been first in a stack's queue. Queues are sampled only when this function is
-/// called.
+/// Estimates how long ready work has been waiting for dispatch. Measures how long the head of each
+/// stack's queue has been unchanged, and returns the maximum. Queues are sampled only when this
+/// function is called.
 pub fn age(replica: &Replica) -> Duration {
     let now_ms = replica.state_ms_now();
     let observed = replica.read(|state| queue_heads(state, now_ms));

@@ -63,8 +63,8 @@ impl AdmissionService {
     /// Returns whether the request was forwarded, and checks that a forwarded request is addressed
     /// to this member.
     ///
-    /// Without the check, another cluster that has taken over a former member's address could admit
-    /// the joining member.
+    /// A former member's address may now belong to another cluster. Without the check, a join
+    /// request forwarded to that address could be accepted by the wrong cluster.
     fn was_forwarded<T>(&self, request: &Request<T>) -> Result<bool, Status> {
         let forwarded = request.metadata().contains_key(FORWARDED_HEADER);
         if forwarded {

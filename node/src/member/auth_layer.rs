@@ -98,9 +98,9 @@ impl AuthLayer {
                 .authenticate(&connection, request.headers()),
             needs,
         ) {
-            // Authentication failed, but the request body may contain a resource's signal token,
-            // which this method also accepts. Admit the caller as anonymous. Do not register the
-            // call, so that its connection can still be evicted.
+            // Authentication failed, but this method also accepts a resource's signal token in the
+            // request body. Admit the caller as anonymous. Skip `begin_call`, which would protect
+            // the connection from eviction.
             (Err(_), RequiredAccess::RoleOrResourceToken(_)) => {
                 let permit = Permit::issue(Caller::anonymous(), needs)?;
                 request.extensions_mut().insert(permit);
@@ -196,8 +196,8 @@ impl AuthLayer {
             .authenticate(&connection, request.headers())
             .is_err()
         {
-            // A connection with a registered call is never evicted. Do not register this call, so
-            // that an unauthenticated client cannot hold on to a connection.
+            // Skip `begin_call`, which protects a connection from eviction. An unauthenticated
+            // client must not be able to hold on to a connection.
             return Ok(None);
         }
         let is_http1 = request.version() < Version::HTTP_2;

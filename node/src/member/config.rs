@@ -87,8 +87,8 @@ pub struct Config {
     pub backups: Option<BackupSchedule>,
     /// Memory limit in bytes. Defaults to the memory available on the machine.
     pub memory_bytes: Option<u64>,
-    /// Let a Terraform configuration name a directory on this machine instead of uploading files.
-    /// Only for a member that is embedded in the user's own process.
+    /// Whether a Terraform configuration may be submitted as a path on this machine instead of as
+    /// uploaded files. Only for a member that is embedded in the user's own process.
     pub allows_local_directory: bool,
 }
 

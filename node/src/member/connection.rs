@@ -26,11 +26,11 @@ use super::connections::ConnectionSlot;
 /// Interval between idle checks. Timeouts are measured in checks rather than elapsed time, so that
 /// connections do not time out merely because this process was suspended.
 const IDLE_CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Length of the HTTP/2 connection preface, which a new client must send within
-/// `PREFACE_TIMEOUT_CHECKS`. A TLS client reaches this byte count during its handshake.
+/// Number of bytes that a new client must send to keep its connection open. This is the length of
+/// the HTTP/2 connection preface. A TLS handshake is longer, and so also meets the requirement.
 const PREFACE_BYTES: usize = 24;
-/// A new connection is closed unless the client sends its first `PREFACE_BYTES` within this many
-/// `IDLE_CHECK_INTERVAL` ticks.
+/// Time limit for a new client to send `PREFACE_BYTES` bytes, as a multiple of
+/// `IDLE_CHECK_INTERVAL`. A slower client is disconnected.
 const PREFACE_TIMEOUT_CHECKS: u32 = 2;
 /// A client is considered dead after this many idle checks without sending data. A live HTTP/2
 /// client acknowledges a ping every 5 s.
@@ -38,9 +38,9 @@ const IDLE_TIMEOUT_CHECKS: u32 = 4;
 
 /// A TCP connection whose reads and writes fail once its cancellation token is cancelled.
 pub(super) struct Connection {
-    // The connection's registry entry, which is keyed by socket addresses. Must be declared, and
-    // thus dropped, before `stream`: once the socket closes, a new connection can reuse the
-    // addresses.
+    // The connection's registry entry, which is keyed by socket addresses. Keep this field above
+    // `stream` so that the entry is dropped first. Once the socket closes, a new connection can
+    // reuse the addresses.
     slot: ConnectionSlot,
     stream: TcpStream,
     cancelled: Pin<Box<WaitForCancellationFutureOwned>>,
@@ -74,8 +74,8 @@ impl Connection {
 /// Tracks how long a connection has received no data.
 struct IdleTimer {
     ticks: Interval,
-    /// Number of `IDLE_CHECK_INTERVAL` ticks since data was last received. Incoming data does not
-    /// reset the count until the HTTP/2 connection preface is complete.
+    /// Number of `IDLE_CHECK_INTERVAL` ticks for which the client has been idle. A new client
+    /// counts as idle until it has sent `PREFACE_BYTES` bytes.
     idle_checks: u32,
     received_bytes: usize,
 }

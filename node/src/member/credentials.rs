@@ -12,9 +12,10 @@ use anneal_statemachine::{
 
 use super::RebootstrapError;
 
-/// How far `anneal tls` backdates a new certificate to allow for clock skew, in milliseconds. The
-/// revocation cutoff is moved back by the same amount, so that certificates issued just after a
-/// restore are accepted.
+/// How far `anneal tls` backdates a new certificate to allow for clock skew, in milliseconds.
+///
+/// Restoring a backup revokes the certificates dated before the restore. That cutoff is moved back
+/// by this amount, so that certificates issued just after the restore are accepted.
 const CERTIFICATE_BACKDATING_MS: u64 = 5 * 60 * 1000;
 
 /// Selects which credentials of the previous cluster stay valid after a restore. By default, none

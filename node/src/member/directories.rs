@@ -24,22 +24,23 @@ const MIN_CLEANUP_INTERVAL: Duration = Duration::from_secs(2);
 /// Interval between cleanups of working directories in an idle cluster, where no new log entry
 /// triggers a cleanup.
 const MAX_CLEANUP_INTERVAL: Duration = Duration::from_secs(600);
-/// Page size for reading a deleted stack's events, which show whether its working directory can be
-/// removed.
+/// Number of events to read at a time when deciding whether to remove a deleted stack's working
+/// directory.
 const PAGE_EVENTS: usize = 1024;
 
 fn directories(replica: &Replica) -> WorkingDirectories {
     WorkingDirectories::new(&default_host_dir(), &replica.addressee().cluster_id)
 }
 
-/// Returns the callback that engines run before an action, to update the stack's working directory
-/// to its newest revision.
+/// Returns the callback that engines run before an action. The callback brings a stack's working
+/// directory up to date with the stack's newest revision.
 pub(super) fn prepare_host(replica: &Replica) -> PrepareHost {
     let (directories, stacks) = (directories(replica), StoredStacks::new(replica.clone()));
     Arc::new(move |namespace: &str, name: &str| directories.update(&stacks, namespace, name))
 }
 
-/// Removes the directories of destroyed stacks until the member stops.
+/// Spawns a task that periodically removes the working directories of destroyed stacks. The task
+/// ends when `stop` is cancelled.
 pub(super) fn spawn_cleanup(replica: &Replica, stop: &CancellationToken) {
     let (replica, stop) = (replica.clone(), stop.clone());
     tokio::spawn(async move {

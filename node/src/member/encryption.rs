@@ -2,7 +2,7 @@
 //!
 //! The data keys of the data directory are stored in its `KEYS` file. Records shared with other
 //! engines on the host use separate data keys, stored in a per-member file in the host directory.
-//! This module does not depend on the data being encrypted.
+//! This module knows nothing about the data that the keys protect.
 
 use std::{
     fmt,
@@ -66,7 +66,7 @@ pub enum KeyError {
         /// Description of the failure.
         reason: String,
     },
-    /// The key command failed.
+    /// The command given by `--encryption-key-command` failed.
     #[error("--encryption-key-command failed: {0}")]
     Command(String),
 }
@@ -149,8 +149,8 @@ impl Encryption {
         &self.data
     }
 
-    /// Returns the keys for the directory shared by the host's engines. Encryption is disabled for
-    /// that directory if the member runs no engine.
+    /// Returns the keys for the directory shared by the host's engines. A member without an engine
+    /// does not load these keys, and gets a `Seals` with encryption disabled.
     pub fn host(&self) -> &Seals {
         &self.host
     }

@@ -25,7 +25,7 @@ pub(crate) const FOUNDER: u64 = 1;
 const ADMIT_TIMEOUT: Duration = Duration::from_secs(2);
 /// Minimum interval between repeated log messages about the same join error.
 const LOG_REPEAT_INTERVAL: Duration = Duration::from_secs(30);
-/// Delay between rounds of admission requests.
+/// Delay between attempts to join the cluster.
 const JOIN_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Creates and persists the identity of a new data directory. Must run before any log entry is

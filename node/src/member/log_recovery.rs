@@ -21,8 +21,8 @@ use tonic::{Code, Status};
 /// A peer that does not return entries within this time is considered unreachable.
 const FETCH_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Fetches from the peer at `address` any entries that this member created in its last term as
-/// leader but did not persist, and appends them to the log.
+/// Recovers log entries that this member replicated in its last term as leader, but did not persist
+/// locally. Fetches the entries from the peer at `address` and appends them to the log.
 ///
 /// # Errors
 ///

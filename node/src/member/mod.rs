@@ -152,8 +152,8 @@ pub enum MemberError {
 
 /// A running cluster member.
 ///
-/// Dropping a member without calling [`Member::shutdown`] stops everything but the listener as
-/// abruptly as a crash would.
+/// Call [`Member::shutdown`] to stop gracefully. Dropping a member acts like a crash for every
+/// component except the listener.
 pub struct Member {
     context: Context,
     listens: String,

@@ -93,9 +93,9 @@ pub struct RebootstrapSummary {
     pub cluster_id: String,
     /// Index of the last log entry inherited from the previous cluster.
     pub index: u64,
-    /// Number of stacks in the inherited state.
+    /// Number of stacks carried over from the previous cluster.
     pub stacks: u64,
-    /// Number of resources in the inherited state.
+    /// Number of resources carried over from the previous cluster.
     pub resources: u64,
     /// Number of entries at the end of the old log that may not have been committed. The new
     /// cluster treats them as committed.
@@ -236,8 +236,8 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
     member_files.close().await;
     let description = format!("from the files of member {}", identity.member_id);
     let audit = audit_entry(by, "recover", description);
-    // Keep all credentials. Unlike a backup, a surviving member's log is nearly up to date, and can
-    // lack only the most recent revocations.
+    // Keep all credentials. An old backup could revive credentials that were revoked since, but a
+    // surviving member's log can lack only the most recent revocations.
     let kept = (&KeptCredentials::all(), by);
     let mut summary =
         bootstrap_from_rows(&staging, config, &identity.cluster_id, known, kept, audit).await?;
@@ -266,8 +266,8 @@ async fn open_offline(
 ) -> Result<(LogStore, ReplicaStorage), MemberError> {
     let mut offline = Config::new(directory.path());
     offline.encryption.clone_from(&config.encryption);
-    // Disable the engine by setting its capacity to 0. Otherwise, `Encryption::open` would also
-    // open the keys in the host directory, which this host's engines share.
+    // Capacity 0 means that the member has no engine. `Encryption::open` then skips the keys of the
+    // host directory, which this host's engines share.
     offline.capacity = 0;
     let encryption = Encryption::open(&offline).await?;
     let cache_bytes = config.replica.log_cache_bytes;

@@ -465,10 +465,10 @@ impl Submitter {
         }
     }
 
-    /// Confirms leadership and waits until all committed entries are applied. Otherwise, a deposed
-    /// leader could miss a stack, and a new leader could miss an earlier response.
+    /// Confirms leadership and catches up with the log, so that later reads are not stale.
     ///
     /// # Errors
+    ///
     /// Returns `Unavailable` if leadership cannot be confirmed in time.
     pub async fn linearize(&self) -> Result<(), SubmitError> {
         let result = self.replica.linearize_within(LINEARIZE_TIMEOUT).await;

@@ -32,9 +32,8 @@ const UTILIZATION_SCALE: u64 = 1 << 20;
 
 /// Maximum number of waiting provider calls that an engine may have on top of its capacity.
 ///
-/// A call that is only waiting for an external event does no work, and so does not count against
-/// the capacity. A limit is still necessary, because each call needs a task, a lease and a database
-/// row.
+/// A provider can report that a call is only waiting and needs no connection. Such a call does not
+/// count against the capacity, but still needs a task, a lease and a database row.
 const MAX_WAITING_CALLS: u32 = 4_096;
 
 /// Maximum number of inline actions in flight across all engines, while a single large stack has

@@ -87,7 +87,8 @@ fn diff_ledger(
     }
 }
 
-/// Cancels and starts actions. Inline actions are queued instead of being started immediately.
+/// Cancels the actions in `diff.stop` and starts those in `diff.start`. Actions on types without an
+/// external object go into `queued` instead, for `run_inline_slice` to start.
 fn apply_diff(
     shared: &Arc<Executor>,
     diff: LedgerDiff,
@@ -104,8 +105,7 @@ fn apply_diff(
     }
 }
 
-/// Starts queued inline actions, round-robin across stacks, until about `ACTIONS_PER_SLICE` have
-/// been started.
+/// Starts about `ACTIONS_PER_SLICE` actions from `queued`, round-robin across stacks.
 fn run_inline_slice(shared: &Arc<Executor>, queued: &mut FairQueue<StackId, Vec<AssignedAction>>) {
     let mut started = 0;
     while started < ACTIONS_PER_SLICE

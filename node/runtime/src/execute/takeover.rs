@@ -25,8 +25,8 @@ use super::local_clusters::data_dir_of;
 use super::outcome;
 use super::request::ProviderRequest;
 
-/// Checks that a create or import would not take an object that another live resource owns. Returns
-/// the operation to perform, or `Err` with the result to report instead.
+/// Checks that a create or import would not claim an object that belongs to another live resource.
+/// Returns the operation to perform, or `Err` with the result to report instead.
 pub(super) async fn check<'o>(
     shared: &Executor,
     request: &'o ProviderRequest,
@@ -62,8 +62,8 @@ async fn check_create<'o>(
     };
     let type_name = &*prepared.snapshot.assignment.type_name;
     // `Adopt` looks for an object that a previous cluster left behind. Fall back to a plain create
-    // if there is no match, or if a live resource owns the match. A search by content can find such
-    // an object when two resources have identical properties.
+    // if there is no match, or if a live resource already owns the match. The latter can happen
+    // when the provider searches by content and two resources have identical properties.
     if let ProviderOperation::Adopt(lookup, _) = operation
         && scopes.is_exclusive()
         && let Ok(found) = prepared.provider.left_by_another_cluster(ctx, lookup).await
@@ -120,9 +120,9 @@ fn ownership_conflict(
                 "{id} belongs to {name}, and was left unchanged. Remove it from that stack \
                  first (`deletion_policy: retain` keeps the object), or choose another name"
             ),
-            // If the owner is in another stack, wait until the owner is deleted. If the owner is in
-            // this stack, retry the create instead: that owner may be about to release the object,
-            // whereas deleting the owner would destroy the object.
+            // Wait for the owning resource to be deleted only if it is in another stack. Within
+            // this stack, retry the create instead, because the owner may be about to release the
+            // object. Waiting for its deletion would not help: that would destroy the object too.
             !same_stack,
         ),
         None => {
@@ -156,8 +156,9 @@ struct LiveOwner {
     same_stack: bool,
 }
 
-/// Returns the resource of `instance` if that resource still needs its object. Returns `None` if
-/// the instance is gone, is about to be deleted, or is the instance that `request` creates.
+/// Describes the owner `instance` for a conflict message. Returns `None` if there is no conflict,
+/// for example because `instance` is gone, is about to be deleted, or is the instance that
+/// `request` creates.
 fn live_owner(
     machine: &StateMachine,
     request: &ProviderRequest,
@@ -170,9 +171,9 @@ fn live_owner(
     let same_stack = resource.stack == own.stack;
     let desired = resource.desired.and_then(|desired| desired.definition);
     if same_stack && desired != Some(owner.row.definition) {
-        // The owner is in the same stack, and its definition is changing too. Assume that the owner
-        // releases the object, and report no conflict. A single change can then move a file path
-        // from one resource to another.
+        // The object belongs to a resource in the same stack whose definition is changing too.
+        // Assume that this resource is giving up the object, and report no conflict. A single
+        // change can then move a file path from one resource to another.
         return None;
     }
     let stack = machine.stack(resource.stack)?.row;
@@ -198,8 +199,8 @@ impl TaggedObjects {
         }
     }
 
-    /// Returns whether deleting another object may also destroy the object with the ownership tag
-    /// `tag`.
+    /// Returns whether the object with the ownership tag `tag` is allowed to be destroyed as a side
+    /// effect of another delete.
     ///
     /// The tagged object must belong to `stack`, and must not be stateful, protected or set to be
     /// retained. Returns `false` if the tag's instance no longer exists, as for an object that was

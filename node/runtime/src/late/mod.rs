@@ -25,9 +25,10 @@ use tonic::service::RoutesBuilder;
 use self::{provider::LateProvider, relay::Relay};
 use crate::engine::Part;
 
-/// Key of the JSON string that describes a stack's late inputs: arguments that are evaluated just
-/// before each provider call. The key appears both among the stack's parameters and in provider
-/// configurations.
+/// The key under which late inputs are described, in both stack parameters and provider
+/// configurations. The value is a JSON string.
+///
+/// Late inputs are arguments that are evaluated just before each provider call.
 const LATE_KEY: &str = "$late";
 
 /// Interval between calls of [`LateEvaluator::sweep`].
@@ -45,8 +46,7 @@ pub trait LateEvaluator: Send + Sync {
 }
 
 /// Adds a gRPC service through which other members can use `evaluator`. Also wraps the Terraform
-/// provider in `providers`, so that its calls receive the arguments that are evaluated at call
-/// time.
+/// provider in `providers`, to fill in ephemeral and write-only arguments before each call.
 pub fn mount(
     replica: &Replica,
     evaluator: Arc<dyn LateEvaluator>,

@@ -39,8 +39,8 @@ struct Configured {
 /// write-only arguments.
 #[derive(Default)]
 struct Completed {
-    /// The properties with `values` inserted, or `None` if the resource has no arguments that are
-    /// evaluated at call time.
+    /// The resource's properties, including the just-evaluated arguments in `values`. `None` if the
+    /// resource has no such arguments.
     properties: Option<Values>,
     values: LateValues,
 }
@@ -98,9 +98,11 @@ impl LateProvider {
             Err(failure) => first.describe(redact(failure, arguments)),
         };
         if failure.verdict != FailureEffect::NothingDone || !ctx.may_act() {
-            // Do not retry if the call may have changed the object, or if it is no longer allowed
-            // to run. Expired credentials may have caused the failure, so still renew them for the
-            // next call. Do that in the background, to report the failure without delay.
+            // A retry is unsafe: the call may have changed the object, or is no longer allowed to
+            // run.
+            //
+            // The credentials may have expired, so renew them for the next call. Renewing in the
+            // background avoids delaying the failure report.
             let (relay, ctx) = (self.relay.clone(), ctx.clone());
             tokio::spawn(async move { Configured::new(&relay, &ctx, true).await.map(drop) });
             return Err(failure);
@@ -188,9 +190,8 @@ impl Configured {
     }
 }
 
-/// Returns whether the call can fall back on values stored at plan time if evaluating the
-/// provider's arguments fails. Every argument that is evaluated at call time must have such a
-/// value.
+/// Returns whether the plan stored a fallback value for every provider argument in `description`.
+/// If so, a call can proceed even if evaluating those arguments again fails.
 fn is_wholly_stored(description: &str) -> bool {
     let description: Json = serde_json::from_str(description).unwrap_or_default();
     description["required"]

@@ -47,8 +47,9 @@ impl Relay {
         stack.ok_or_else(|| transient("the resource's stack was not found".to_owned()))
     }
 
-    /// Requests the arguments that are evaluated at call time from the member that planned `stack`,
-    /// falling back to the leader. A failure means that no object was changed.
+    /// Requests the values of a resource's ephemeral and write-only arguments. The request goes to
+    /// the member that planned `stack`, with the leader as a fallback. A failure means that no
+    /// object was changed.
     pub(super) async fn request(
         &self,
         stack: StackId,
@@ -61,8 +62,9 @@ impl Relay {
         for member in self.planning_member(stack).into_iter().chain(leader) {
             let response = tokio::time::timeout(TIMEOUT, self.send(member, request.clone())).await;
             result = response.unwrap_or_else(|_| Err(Status::deadline_exceeded("timed out")));
-            // Stop after a success or a timeout. A member that timed out may still be evaluating,
-            // so asking another member would open the ephemeral resources twice.
+            // Stop after a success or a timeout. A member that timed out may still be handling the
+            // request. Trying another member would then open each Terraform ephemeral resource
+            // twice.
             if (result.as_ref().err()).is_none_or(|it| it.code() == Code::DeadlineExceeded) {
                 break;
             }
@@ -138,8 +140,9 @@ fn find_stack(state: &StateMachine, ctx: &CallContext, origin: InstanceId) -> Op
     if let Some(instance) = state.instance(origin) {
         return Some(state.resource(instance.row.resource)?.stack);
     }
-    // The instance `origin` is gone, but may have left an orphaned object. A new instance tracks
-    // such an object and records the same `origin`. Search all stacks for that instance.
+    // The original instance is gone, but its object may survive as an orphan. An orphan is tracked
+    // by a new instance, whose `origin` field holds the original id. Search all stacks for such an
+    // instance.
     let owns = |stack: &StackId| {
         let resource = state.resource_named(*stack, &ctx.resource);
         let resource = resource.and_then(|id| state.resource(id));

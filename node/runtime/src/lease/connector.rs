@@ -232,7 +232,7 @@ fn follow_engines(replica: &Replica) -> watch::Receiver<u64> {
     engines
 }
 
-/// Proposes the worker types that are new or have changed.
+/// Writes the schemas of a worker's resource types to the Raft log, skipping unchanged schemas.
 async fn declare(replica: &Replica, types: Vec<Bytes>) -> Result<(), Status> {
     let named = types.into_iter().map(|schema| {
         let known = Type::decode(schema.clone());
@@ -268,8 +268,8 @@ pub async fn register(
 ) -> Result<EngineRef, Status> {
     declare(replica, request.types).await?;
     if request.member_id == 0 {
-        // A request with member id 0 only declares worker types, so register no engine. Reuse the
-        // `incarnation` field to return the applied log index.
+        // Member id 0 means that the caller only wants to declare resource types, not to register
+        // an engine. Reuse the `incarnation` field to return the applied log index.
         return Ok(EngineRef {
             member: 0,
             incarnation: *replica.applied().borrow(),

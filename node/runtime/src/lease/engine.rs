@@ -30,7 +30,7 @@ pub struct EngineProfile {
     pub offers: Vec<String>,
     /// Labels matched by placement constraints.
     pub labels: Vec<(String, String)>,
-    /// Schemas of the types that are not built in, encoded as in `RegisterRequest`.
+    /// Protobuf-encoded schemas of the types that are not built in, to send in a `RegisterRequest`.
     pub types: Vec<Bytes>,
 }
 
@@ -46,7 +46,7 @@ pub struct Engine {
     outbox_changed: Notify,
     running: AtomicU32,
     waiting: AtomicU32,
-    /// Notified when the number of idle provider calls may have changed.
+    /// Notified when the `waiting` count should be reported to the leader again.
     waiting_changed: Notify,
     idle: Notify,
 }
@@ -85,8 +85,8 @@ impl Engine {
         lock(&self.lease).is_valid(BootTime::now())
     }
 
-    /// Converts a time on the state machine's clock to the earliest local boot time at which it can
-    /// be reached. See [`OwnLease::to_boot_time`].
+    /// Converts a time on the state machine's clock to the local boot clock. The result may be
+    /// early, but is never late. See [`OwnLease::to_boot_time`].
     pub fn to_boot_time(&self, state_time_ms: u64) -> Option<BootTime> {
         lock(&self.lease).to_boot_time(state_time_ms)
     }
@@ -111,14 +111,14 @@ impl Engine {
 
     /// Gives up the lease and the registration, which aborts all running calls.
     pub fn surrender(&self) {
-        // Count a lost lease here only if it was still valid. `on_lease_expired` counts expired
-        // leases, so they would otherwise be counted twice.
+        // Skip the metric if the lease has already expired, because `on_lease_expired` counts that
+        // case.
         if self.holds_lease() && !*self.draining.borrow() {
             METRICS.record_lost_lease();
         }
         lock(&self.lease).surrender();
-        // Clear the incarnation first. Tasks waiting for a lease wake when `lease_end` changes, and
-        // must then see that the incarnation has ended.
+        // Clear `incarnation` first. Tasks waiting for a lease wake when `lease_end` changes, and
+        // must then see that the engine is no longer registered.
         self.incarnation.send_replace(None);
         self.lease_end.send_replace(NO_LEASE);
     }
@@ -170,8 +170,8 @@ impl Engine {
     pub fn call_ended(&self) {
         self.running.fetch_sub(1, Ordering::AcqRel);
         self.idle.notify_waiters();
-        // When a call ends, the leader cannot tell whether that call was among the idle calls. Send
-        // the idle count again to keep the leader's view accurate.
+        // The leader knows how many calls are waiting, but not which. Report the count again,
+        // because the leader cannot tell whether the count included the call that just ended.
         if self.waiting() > 0 {
             self.waiting_changed.notify_one();
         }
@@ -187,14 +187,14 @@ impl Engine {
         self.waiting_changed.notify_one();
     }
 
-    /// Returns the number of running provider calls that are idle, and so do not count against the
-    /// engine's capacity.
+    /// Returns the number of unfinished provider calls that are only waiting for an external event.
+    /// Such calls do not count against the engine's capacity.
     pub fn waiting(&self) -> u32 {
         self.waiting.load(Ordering::Acquire)
     }
 
-    /// Waits until the number of idle provider calls may have changed, and must be reported to the
-    /// leader again.
+    /// Completes when the value of `waiting()` may have changed. The caller must then report the
+    /// value to the leader.
     pub async fn waiting_changed(&self) {
         self.waiting_changed.notified().await;
     }

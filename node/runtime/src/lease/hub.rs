@@ -72,8 +72,8 @@ pub struct EngineHub {
     links: Mutex<BTreeMap<EngineRef, mpsc::Sender<FromLeader>>>,
     intake: mpsc::Sender<ReceivedResults>,
     read_responses: mpsc::Sender<ReadResponse>,
-    /// Each engine's last report of idle provider calls, as `(count, is_unread)`. `take_waiting`
-    /// clears `is_unread`. A missing entry means a count of zero.
+    /// The last `Engine::waiting` count that each engine reported. The flag is set until
+    /// `take_waiting` has returned the count. A missing entry means a count of zero.
     waiting: Mutex<BTreeMap<EngineRef, (u32, bool)>>,
     availability: watch::Sender<u64>,
 }
@@ -88,7 +88,8 @@ pub struct HubReceivers {
 }
 
 impl EngineHub {
-    /// Creates a hub. The leader must have applied an entry from its own term.
+    /// Creates an `EngineHub` and its receivers. The leader must already have applied a log entry
+    /// from its own term.
     pub fn new(
         leader_state: Box<dyn LeaderState>,
         table: SharedLeaseTable,
@@ -181,8 +182,8 @@ impl EngineHub {
         engines.retain(|engine| links.contains_key(engine) && table.accepts_work(engine, now));
     }
 
-    /// Returns the number of idle provider calls of each engine that has reported since the
-    /// previous call of this method.
+    /// Takes the unread reports of how many provider calls on each engine are only waiting for an
+    /// external event.
     pub fn take_waiting(&self) -> Vec<(EngineRef, u32)> {
         let mut reported = lock(&self.waiting);
         let updates = reported.iter_mut().filter(|(_, (_, new))| *new);
@@ -195,8 +196,9 @@ impl EngineHub {
         updates
     }
 
-    /// Stores an engine's reported number of idle provider calls, for `take_waiting` to return. An
-    /// unchanged number still counts as a new report, because different calls may be idle now.
+    /// Records how many of an engine's provider calls are only waiting for an external event, for
+    /// `take_waiting` to return. An unchanged number still counts as a new report, because
+    /// different calls may be waiting now.
     fn record_waiting(&self, engine: EngineRef, waiting: u32) {
         let mut reported = lock(&self.waiting);
         if waiting > 0 || reported.contains_key(&engine) {

@@ -31,8 +31,10 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of messages queued for the leader: all unacknowledged batches, plus some read
 /// responses.
 const MAX_OUTBOUND_MESSAGES: usize = 256;
-/// Debounce delay before the number of idle provider calls is reported. Idle calls free engine
-/// capacity, so the report lets the leader assign more calls.
+/// Debounce delay before the `Engine::waiting` count is reported to the leader.
+///
+/// A provider call that is only waiting for an external event does no work, so the leader can
+/// assign another call in its place.
 const WAITING_DEBOUNCE: Duration = Duration::from_millis(100);
 /// Number of heartbeat intervals without a message after which the leader is considered
 /// unreachable.
@@ -44,8 +46,8 @@ pub trait LeaderConnector: Send + Sync {
     /// Subscribes to the id of the leader, as known to this member.
     fn leader(&self) -> watch::Receiver<Option<u64>>;
 
-    /// Registers an engine on this member's host, replacing the registration recorded in the local
-    /// replica. Returns the new incarnation once the local replica has applied it.
+    /// Registers an engine on this member's host, replacing any earlier registration. Waits until
+    /// the new registration is visible in the local replica, and returns its id.
     async fn register(
         &self,
         leader: u64,
@@ -59,14 +61,15 @@ pub trait LeaderConnector: Send + Sync {
         outbound: mpsc::Receiver<FromEngine>,
     ) -> Result<BoxStream<'static, Result<FromLeader, Status>>, Status>;
 
-    /// Returns the engine's incarnation in the local replica, unless it has expired.
+    /// Returns the id of the engine's registration according to the local replica, or `None` if the
+    /// registration is missing or has expired.
     fn registered(&self) -> Option<EngineRef>;
 
     /// Returns the last log index applied by the local replica.
     fn applied_index(&self) -> u64;
 
-    /// Returns a receiver that is notified whenever the engines in the local replica may have
-    /// changed.
+    /// Returns a receiver that is notified whenever the local replica's list of registered engines
+    /// may have changed.
     fn engines(&self) -> watch::Receiver<u64>;
 }
 
@@ -480,8 +483,8 @@ mod tests {
             };
             let (link, _answering) = test_link(Arc::new(Engine::new(profile)), UnresponsiveLeader { leader, contacted: asked });
             link.engine.report(anneal_statemachine::id::StackId(1), bytes::Bytes::from_static(b"result"));
-            // The engine has sent no heartbeat and no results yet. No message from the leader may
-            // therefore grant a lease or acknowledge the queued result.
+            // The engine has sent no heartbeat and no results yet. Whatever the leader sends, the
+            // engine must not gain a lease or drop the queued result.
             let _ = link.handle_message(message.clone());
             prop_assert!(!link.engine.holds_lease());
             prop_assert_eq!(link.engine.with_outbox(|outbox| outbox.len()), 1, "the result is still queued");

@@ -11,15 +11,15 @@ use bytes::Bytes;
 
 use crate::fair_queue::FairQueue;
 
-/// Maximum number of results per batch, matching the limit for a log entry of reports.
+/// Maximum number of results per batch. Matches the leader's limit on results per log entry.
 pub const MAX_BATCH_RESULTS: usize = 512;
-/// Maximum batch size in bytes, unless a single result is larger. This is half the limit for a log
-/// entry of reports.
+/// Maximum batch size in bytes, unless a single result is larger. This is half of the size up to
+/// which the leader combines batches into one log entry.
 pub const MAX_BATCH_BYTES: usize = 256 * 1_024;
 /// Maximum number of unacknowledged batches. Enough to keep the log busy for one round trip.
 pub const MAX_UNACKED_BATCHES: usize = 8;
 
-/// Action results that are not yet known to be applied.
+/// Holds action results until the leader acknowledges that the state machine has applied them.
 #[derive(Debug, Default)]
 pub struct Outbox {
     queued: FairQueue<StackId, Bytes>,

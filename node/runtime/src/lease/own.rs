@@ -31,9 +31,8 @@ pub struct OwnLease {
     last_sequence: u64,
     outstanding: VecDeque<(u64, BootTime)>,
     end: Option<BootTime>,
-    /// A reference point for converting the state machine's time to local time. Pairs the state
-    /// machine's time in the last lease renewal with the local time at which the matching heartbeat
-    /// was sent.
+    /// A reference point for converting the state machine's time to local time, taken from the last
+    /// answered heartbeat. Holds `(state machine time in the response, local send time)`.
     state_time: Option<(u64, BootTime)>,
 }
 
@@ -164,8 +163,8 @@ mod tests {
         assert_eq!(lease.to_boot_time(100), None);
         let beat = lease.start_heartbeat(at(1_000));
         lease.renew(renewal(beat));
-        // The heartbeat was sent at local time 1,000, and its response carried state time 100.
-        // State time 600 is thus reached at local time 1,500 at the earliest.
+        // The heartbeat pairs state machine time 100 with local time 1,000. State machine time 600
+        // is 500 ms later, and so maps to local time 1,500.
         assert_eq!(lease.to_boot_time(600), Some(at(1_500)));
         assert_eq!(
             lease.to_boot_time(50),

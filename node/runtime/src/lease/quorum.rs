@@ -73,8 +73,9 @@ mod tests {
         let early = clock.to_boot_time(after(100), after(150), boot(1_150));
         assert_eq!(early, boot(1_100));
         // Simulate a one-minute system suspend: boot time advances, but `Instant` does not. An
-        // acknowledgement from before the suspend must not look recent, whether or not its time was
-        // converted earlier.
+        // acknowledgement from before the suspend must not look recent. First check an
+        // acknowledgement that `clock` has already seen, then a new acknowledgement from just
+        // before the suspend.
         assert_eq!(
             clock.to_boot_time(after(100), after(160), boot(61_160)),
             early
@@ -83,7 +84,7 @@ mod tests {
         clock.to_boot_time(after(100), after(150), boot(1_150));
         let before_sleep = clock.to_boot_time(after(155), after(160), boot(61_160));
         assert!(before_sleep <= boot(1_155), "{before_sleep:?}");
-        // An acknowledgement that arrives after the system has resumed must not be backdated.
+        // An acknowledgement that arrives after the system has resumed keeps its actual time.
         let fresh = clock.to_boot_time(after(300), after(310), boot(61_310));
         assert_eq!(fresh, boot(61_300));
     }

@@ -1,7 +1,7 @@
 //! The gRPC service that engines call on the leader.
 //!
-//! The service validates the target of each request and delegates to the hub of the current
-//! leadership.
+//! The service checks that each request is addressed to this member, and passes the request to the
+//! `EngineHub`. A new hub is created each time that the member becomes the leader.
 
 use anneal_proto::engine::v1::{
     FromEngine, FromLeader, RegisterReply, RegisterRequest,

@@ -40,9 +40,9 @@ use crate::lease::hub::{EngineHub, ReadResponse};
 const MAX_PENDING_READS: usize = 256;
 /// How long drift reads pause after reaching their rate limit.
 ///
-/// Sending each read as soon as the limit allows would cost more in wake-ups and requests than the
-/// read itself. The pause lets reads go out in batches, of 50 at the default rate. An engine's
-/// queue can hold a whole batch, even if every read needs its own request.
+/// The pause lets tokens accumulate, so that reads are sent in batches: 50 reads at the default
+/// rate. If reads were sent one by one, the overhead of wake-ups and requests would dominate. An
+/// engine's queue can hold a whole batch, even if every read needs its own request.
 const THROTTLE_PAUSE_MS: u64 = 125;
 /// Maximum number of resource pages to scan before yielding to other work.
 const MAX_PAGES: usize = 16;
@@ -53,7 +53,7 @@ const RESPONSE_TIMEOUT: Duration = Duration::from_secs(40);
 const ENGINE_WAIT_TIMEOUT: Duration = Duration::from_secs(10);
 /// Polling interval while a check waits for an engine.
 const ENGINE_POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Maximum number of differences per log entry.
+/// Maximum number of drifted objects recorded in one log entry.
 const MAX_ENTRY_ITEMS: usize = 256;
 
 /// A read request that was sent to an engine and is awaiting its response.
@@ -72,8 +72,8 @@ struct ActiveCheck {
     mode: CheckMode,
     cursor: Option<Text>,
     listed: bool,
-    /// Whether the check is waiting for an engine that can read its next page. The wait ends at
-    /// `engine_deadline`.
+    /// Whether the check is waiting for an engine that can read the next batch of resources. The
+    /// wait ends at `engine_deadline`.
     waiting_for_engine: bool,
     engine_deadline: Instant,
     pending_reads: usize,
@@ -108,8 +108,8 @@ pub(super) struct DriftCoordinator {
     /// Types whose providers batch concurrent reads.
     batched_types: BTreeSet<Text>,
     pending: BTreeMap<InstanceId, PendingRead>,
-    /// Total cost of the reads in flight, in thousandths of a rate-limit token. A read costs a
-    /// whole token (`PARTS_PER_TOKEN`), or less if its provider batches reads.
+    /// Weighted count of the reads in flight. Each read counts as `PARTS_PER_TOKEN`, or less if its
+    /// provider batches reads.
     pending_parts: usize,
     checks: BTreeMap<u64, ActiveCheck>,
     last_check: u64,
@@ -244,8 +244,6 @@ impl DriftCoordinator {
         }
     }
 
-    // Background refresh
-
     /// Sends the background reads that are due, as far as the rate limit allows. Returns how long
     /// the caller may sleep.
     fn advance_scans(&mut self) -> Duration {
@@ -294,8 +292,8 @@ impl DriftCoordinator {
         }
     }
 
-    /// Returns the remaining capacity for drift reads in flight. An individual read uses
-    /// `PARTS_PER_TOKEN` units of capacity, and a batched read uses fewer.
+    /// Returns the remaining capacity for drift reads in flight, in the same unit as
+    /// `pending_parts`.
     fn free_parts(&self) -> usize {
         (MAX_PENDING_READS * PARTS_PER_TOKEN).saturating_sub(self.pending_parts)
     }
@@ -311,8 +309,6 @@ impl DriftCoordinator {
             until.saturating_duration_since(Instant::now())
         })
     }
-
-    // Read requests
 
     /// Sends read requests to engines. Returns the targets for which no request could be sent, each
     /// with the reason.
@@ -426,8 +422,6 @@ impl DriftCoordinator {
         self.last_engine = engine.or(self.last_engine);
         engine
     }
-
-    // Read responses
 
     fn handle_response(&mut self, response: ReadResponse) {
         let instance = InstanceId(response.response.instance);

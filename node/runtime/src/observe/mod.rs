@@ -59,7 +59,7 @@ impl Default for RefreshSettings {
 pub struct DriftReport {
     /// Number of instances that were read.
     pub read: u64,
-    /// A log index by which all drift found by the check was committed, or 0 if nothing was
+    /// A log index at or after the last entry that records this check's drift, or 0 if nothing was
     /// proposed.
     pub index: u64,
     /// Resources that have drifted.

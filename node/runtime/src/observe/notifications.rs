@@ -1,8 +1,8 @@
 //! Reacts to change notifications from providers, such as a process exit, by reading the instance
 //! immediately instead of at its next refresh.
 //!
-//! Differences are sent to the leader as unsolicited responses. A notification only identifies the
-//! instance, not the change.
+//! The read is necessary because a notification identifies only the instance, not the change. Any
+//! drift is sent to the leader as a read response marked `UNSOLICITED`.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -20,9 +20,9 @@ use super::read::{DriftReader, RefreshOutcome};
 /// Sequence number that marks a response which the leader did not request. Real requests are
 /// numbered from 1.
 pub(super) const UNSOLICITED: u64 = 0;
-/// Delays before each attempt to read an instance after a notification. One attempt is not enough:
-/// the instance may not be settled in the local replica yet, or the report may be lost in a leader
-/// change.
+/// Delays before each attempt to read an instance after its provider signals a change. One attempt
+/// is not enough: the local replica may still show the instance as in progress, or the drift report
+/// may be lost in a leader change.
 const READ_DELAYS_MS: [u64; 8] = [0, 250, 500, 1_000, 2_000, 4_000, 8_000, 16_000];
 
 /// Forwards provider notifications for this cluster's instances to the read loop.
@@ -112,8 +112,7 @@ async fn read_until_reported(reader: &DriftReader, instance: InstanceId) {
         };
         let settled = match reader.settled(instance) {
             Ok(settled) => settled,
-            // The instance is no longer settled after its drift was reported, so the repair has
-            // started.
+            // Drift was reported and the instance is now changing, so the repair has started.
             Err(_) if reported => return,
             Err(_) => continue,
         };

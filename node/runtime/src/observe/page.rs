@@ -1,4 +1,5 @@
-//! Lists the readable instances of a stack in pages, along with the cost of reading them.
+//! Lists a stack's instances for drift detection, one page at a time. Also computes how much of the
+//! rate limit each read uses.
 
 use std::collections::BTreeSet;
 
@@ -8,9 +9,9 @@ use anneal_statemachine::view::Phase;
 
 use crate::budget::PARTS_PER_TOKEN;
 
-/// Rate-limit cost of a drift read that the provider combines with other reads. An individual read
-/// costs [`PARTS_PER_TOKEN`]. A combined read is cheaper but not free, because each result is still
-/// compared separately.
+/// Rate-limit cost of a drift read that the provider batches with other reads: a tenth of the
+/// normal cost, [`PARTS_PER_TOKEN`]. The cost is not zero, because each result is still compared
+/// separately.
 ///
 /// Lowering this cost allows more reads in flight.
 /// [`MAX_QUEUED_READ_RESPONSES`](crate::lease::hub::MAX_QUEUED_READ_RESPONSES) must be large enough
@@ -49,8 +50,10 @@ pub(super) struct ReadPage {
 }
 
 /// Returns the next page of instances to check for drift, starting after the resource name `after`.
-/// Includes only settled, readable instances. `max_parts` limits their total cost, where an
-/// unbatched read costs `PARTS_PER_TOKEN`.
+/// Includes only readable instances with no change in progress.
+///
+/// `max_parts` is the page's rate-limit budget, in thousandths of an ordinary read. A read of a
+/// type in `batched_types` costs only `BATCHED_READ_PARTS`.
 pub(super) fn page(
     machine: &StateMachine,
     stack: StackId,

@@ -64,7 +64,8 @@ pub(super) struct DriftReader {
     pub(super) compliance: ComplianceCache,
 }
 
-/// Snapshot of a settled instance, taken before it is read.
+/// The stored state of an instance with no change in progress, captured before its object is read
+/// for drift.
 pub(super) struct SettledInstance {
     instance: InstanceId,
     origin: InstanceId,
@@ -200,8 +201,8 @@ impl DriftReader {
         }
     }
 
-    /// Returns a snapshot of the instance, or the outcome to report if the instance cannot be read
-    /// now.
+    /// Returns a snapshot of the instance. If the instance cannot be read now, the error holds the
+    /// outcome to report to the leader.
     pub(super) fn settled(&self, instance: InstanceId) -> Result<SettledInstance, RefreshOutcome> {
         let skipped = |reason: &str| RefreshOutcome::Skipped(reason.to_owned());
         if !self.engine.holds_lease() {

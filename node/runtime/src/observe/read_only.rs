@@ -12,8 +12,9 @@ use serde_json::Value;
 /// large, but its differences must fit into a log entry.
 const MAX_DIFFERENCES: usize = 20;
 
-/// Returns the attributes that have changed, each at the most specific path. `desired` is the
-/// stored value. The values of secret attributes are masked.
+/// Compares the `stored` attributes with those `found`, and returns each difference at its most
+/// specific path. The `desired` field of a difference holds the stored value. The values of secret
+/// attributes are masked.
 pub(super) fn changed_results(
     stored: &[(Text, AttributeRow)],
     found: &ObjectState,

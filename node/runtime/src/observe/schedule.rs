@@ -103,8 +103,8 @@ impl<S: Ord + Copy, R: Clone> ScanSchedule<S, R> {
         Some((stack, cursor))
     }
 
-    /// Records how far the scan got in the turn returned by `next_turn`. `ended` is true if `last`
-    /// is the stack's final resource.
+    /// Records that `stack`, as returned by `next_turn`, has been scanned up to the resource
+    /// `last`. `ended` is true if `last` is the stack's final resource.
     pub fn record_progress(
         &mut self,
         stack: S,

@@ -57,8 +57,8 @@ impl PluginDownloader {
         peers.collect()
     }
 
-    /// Returns a client that uses the connection for checkpoint transfers, so that downloads do not
-    /// delay heartbeats or requests.
+    /// Returns a client for downloading plugins from `peer`. The client shares the
+    /// `Purpose::Checkpoint` connection, so that downloads do not delay heartbeats or requests.
     fn client(&self, peer: &Peer) -> Result<ProgramsClient<Channel>, Status> {
         let channel = self.replica.channels();
         let channel = channel.get(&peer.address, Purpose::Checkpoint);

@@ -46,13 +46,15 @@ const DECLARE_TIMEOUT: Duration = Duration::from_secs(8);
 const MAX_WORKERS: u64 = 1 << 12;
 /// Upper limit on the number of concurrent calls that a worker can offer to handle.
 const MAX_CAPACITY: u32 = 10_000;
-/// How long to wait for the last results of a worker that is shutting down to reach the leader. If
-/// a result does not arrive, its instance is probed later.
+/// When a worker shuts down, how long to wait for its remaining results to reach the leader. If a
+/// result does not arrive, its instance is probed later.
 const FINAL_REPORT_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Maximum size of a message from a worker. Larger than a log entry, so that an oversized result is
-/// reported as a failure. Breaking the stream instead would only cause the worker to resend the
-/// result.
+/// Maximum size of a message from a worker.
+///
+/// Deliberately larger than a log entry, so that a result that is too large to store can still be
+/// received and turned into a failure. Rejecting the message would break the stream, and the worker
+/// would just resend the result.
 const MAX_MESSAGE_BYTES: usize = 64 << 20;
 
 type Session = Arc<Engine>;

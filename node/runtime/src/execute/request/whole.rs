@@ -1,9 +1,9 @@
 //! Looks up the software config of a deployment whose `config` property holds only the config's id.
 //!
-//! The provider needs the full config. The compiler supplies it if the property is a `get_resource`
-//! within the same template. A parameter or a nested template's output passes on only the reference
-//! id, which is the config's text. The engine then searches the deployment's dependencies for the
-//! resource with that id.
+//! The provider needs the full config. The compiler supplies the full config if the property is a
+//! `get_resource` within the same template. If the value arrives through a parameter or a nested
+//! template's output, only the id is available. (A config uses its own text as its id.) The engine
+//! then searches the deployment's dependencies for the resource with that id.
 
 use std::collections::BTreeSet;
 
@@ -20,9 +20,9 @@ use super::{PreparedAction, ProviderRequest};
 use crate::execute::outcome;
 use crate::execute::preflight::ChunkProgress;
 
-/// A resource that may be the software config that a deployment refers to, as `(name, instance)`.
-/// The instance is `None` if the resource is created by an earlier action of the same chunk (a
-/// sequence of actions assigned together).
+/// The name and instance of a resource that may be the deployment's software config.
+///
+/// The instance is `None` if the resource is created by an earlier step of the same chunk.
 type Candidate = (Text, Option<InstanceId>);
 
 impl ProviderRequest {
@@ -68,8 +68,9 @@ impl ProviderRequest {
         })
     }
 
-    /// Returns the resource's direct and indirect dependencies that have `attribute`. Follows only
-    /// resources without an external object, such as a nested stack that forwards a value.
+    /// Returns the resource's direct and indirect dependencies that have `attribute`. The search
+    /// passes through resources such as nested stacks, but stops at any resource with an external
+    /// object.
     fn candidates(&self, machine: &StateMachine, attribute: &str) -> Vec<Candidate> {
         let mut to_visit = machine.requires(self.snapshot.assignment.resource).to_vec();
         let mut seen: BTreeSet<_> = to_visit.iter().copied().collect();
@@ -92,8 +93,8 @@ impl ProviderRequest {
     }
 }
 
-/// Finds the candidate resources for which `get_resource` returns `id`, and returns their distinct
-/// values of `attribute`.
+/// Returns the value of `attribute` for each resource in `candidates` whose `get_resource` id
+/// equals `id`. Duplicate values are omitted.
 fn values_for(
     rows: &Rows<'_>,
     progress: &ChunkProgress,

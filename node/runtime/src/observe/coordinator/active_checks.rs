@@ -73,8 +73,8 @@ impl DriftCoordinator {
         if waits {
             return false;
         }
-        // If an instance is already being read, wait for that read to finish and then retry the
-        // page.
+        // If any instance in `page` is already being read, postpone the whole page until that read
+        // finishes.
         if page
             .targets
             .iter()

@@ -1,13 +1,15 @@
 //! Commits reports of missing objects in batches, so that a mass disappearance is noticed before
 //! any repair starts.
 //!
-//! If many objects vanish, the state machine requires approval to recreate them. It counts only
-//! committed reports. If reports were committed one by one, the first objects would be recreated
-//! before the count reached the threshold.
+//! If many objects vanish, the state machine requires approval to recreate them. Only committed
+//! reports count. If reports were committed one by one, the first objects would be recreated before
+//! the count reached the threshold.
 //!
-//! A drift check therefore holds these reports until it ends. If a background read finds an object
-//! missing, a *survey* starts. A survey is a small check of the object's *peers*: objects in the
-//! same stack with the same type prefix.
+//! A drift check therefore commits these reports together when the check ends.
+//!
+//! A background read sees only one object. If that object is missing, the coordinator starts a
+//! *survey*: a small drift check of similar objects, called *peers*. For example, the peers of an
+//! `aws_instance` are the stack's other `aws_*` objects.
 
 use std::time::Instant;
 
@@ -20,25 +22,26 @@ use super::{CheckRequester, DriftCoordinator, PendingRead};
 use crate::observe::CheckMode;
 use crate::observe::page::ReadPage;
 
-/// Maximum number of missing objects that a drift check collects before committing them. Bounds the
-/// size of the log entry. Below this limit, they are committed together when the check ends.
+/// Maximum number of missing-object reports that a drift check buffers. Bounds the size of the log
+/// entry. The reports are committed when the buffer is full or the check ends.
 const MAX_BATCH_ITEMS: usize = 1_000;
-/// Minimum number of similar objects to read after an object is found missing. Must be well above
-/// five, because the state machine requires approval for the repair once five objects are missing.
+/// Minimum number of similar objects to read after an object is found missing. Repairs need
+/// approval once five objects are missing, so the sample must be well above five to detect that
+/// case reliably.
 const MIN_PEER_READS: usize = 20;
-/// Scales the sample of similar objects that is read after an object is found missing: one extra
-/// read per this many resources in the stack.
+/// Adds one read to `MIN_PEER_READS` for this many resources in the stack.
 ///
-/// In a large stack, repairs need approval once 1 in 1,000 resources is missing. The sample must be
-/// large enough to find that many.
+/// The sample must grow because the approval threshold grows: in a large stack, repairs need
+/// approval once 1 in 1,000 resources is missing. Reading 1 in 500 is enough to reach that
+/// threshold.
 const RESOURCES_PER_PEER_READ: usize = 500;
 
 /// A small drift check that starts when an object is found missing, to learn whether similar
 /// objects are missing too. A mass disappearance may be caused by wrong provider credentials
 /// instead of real deletions.
 pub(super) struct PeerSurvey {
-    /// The type name prefix, such as `OS` or `aws`, of the object whose disappearance started this
-    /// survey. The survey reads only objects with the same prefix.
+    /// The type name prefix of the missing object, such as `OS` or `aws`. Only objects with the
+    /// same prefix are read.
     family: Text,
     remaining_reads: usize,
 }
@@ -47,11 +50,12 @@ fn family(type_name: &str) -> &str {
     type_name.split([':', '_', '.']).next().unwrap_or(type_name)
 }
 
-/// Returns the instance's type name prefix, such as `OS` or `aws`, if its loss would count towards
-/// a mass disappearance. After a mass disappearance, repairs need approval.
+/// Returns the instance's type name prefix, such as `OS` or `aws`, which is used to find similar
+/// objects.
 ///
-/// Returns `None` for stateless local objects, such as files and processes, and for objects that
-/// are already known to be missing.
+/// Returns `None` if losing the object would not count towards the threshold at which repairs need
+/// approval. That applies to stateless local objects, such as files and processes, and to objects
+/// that are already known to be missing.
 fn counted_family(machine: &StateMachine, instance: InstanceId) -> Option<Text> {
     let row = machine.instance(instance)?.row;
     let is_disposable = row.traits.host_bound && !machine.is_stateful(instance);
@@ -96,20 +100,19 @@ impl DriftCoordinator {
             remaining_reads: MIN_PEER_READS + size / RESOURCES_PER_PEER_READ,
         };
         self.begin_check(stack, CheckMode::Commit, CheckRequester::Peers(survey));
-        // Do not let this check wait for an engine, because that would delay the repair of the
-        // missing object. With an expired deadline, the check skips objects that no engine can read
-        // now.
+        // Set the deadline to now, so that the survey skips objects for which no engine is
+        // available. Waiting for an engine would delay the repair of the object that triggered the
+        // survey.
         if let Some(check) = self.checks.get_mut(&self.last_check) {
             check.engine_deadline = Instant::now();
         }
         self.last_check
     }
 
-    /// Filters `page` for a survey, the drift check that starts when an object is found missing.
-    /// Does nothing if the check `id` is not a survey.
+    /// If the check `id` is a `PeerSurvey`, reduces `page` to the objects to sample.
     ///
-    /// Keeps objects that have the missing object's type prefix and are not known to be missing, up
-    /// to the survey's limit on reads.
+    /// An object qualifies if it has the survey's type prefix and is not already known to be
+    /// missing. At most `remaining_reads` objects are kept.
     pub(super) fn narrow_to_peers(&mut self, id: u64, page: &mut ReadPage) {
         let Some(check) = self.checks.get_mut(&id) else {
             return;
@@ -126,9 +129,8 @@ impl DriftCoordinator {
         page.targets.truncate(survey.remaining_reads);
         survey.remaining_reads -= page.targets.len();
         page.ended |= survey.remaining_reads == 0;
-        // Some sampled objects may already have a background read in flight. Count such a read
-        // towards this check instead of starting another. Waiting until no read is in flight could
-        // take forever if reads are slow.
+        // If an object already has a background read in flight, use that read's result for the
+        // survey. Waiting until no read is in flight could take forever if reads are slow.
         page.targets.retain(|target| {
             let Some(read) = self.pending.get_mut(&target.instance) else {
                 return true;
@@ -141,9 +143,8 @@ impl DriftCoordinator {
         });
     }
 
-    /// Takes the missing objects that a drift check has collected, so that they can be committed
-    /// together. A check's batch is ready when the check has ended or the batch has
-    /// `MAX_BATCH_ITEMS` items.
+    /// Takes the next batch of missing-object reports to commit. A drift check's batch is ready
+    /// when the check has ended or has collected `MAX_BATCH_ITEMS` reports.
     pub(super) fn take_vanished(&mut self) -> Option<Vec<ObserveItem>> {
         let check = self.checks.values_mut().find(|check| {
             let count = check.vanished.len();
