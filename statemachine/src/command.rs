@@ -135,14 +135,14 @@ pub enum CommandKind {
         /// if the stack repairs drift automatically.
         with_next_change: bool,
     },
-    /// Times out stack operations and drops uncommitted staged changes whose deadline has passed.
-    /// The command's timestamp, `state_ms`, serves as the current time.
+    /// Handles expired deadlines: overdue stack operations time out, and overdue uncommitted staged
+    /// changes are dropped. The command's timestamp, `state_ms`, serves as the current time.
     FireDeadlines,
     /// Removes old revisions and events of a stack.
     ExpireHistory {
         stack: StackId,
-        /// Rollback data is removed for all revisions up to and including this revision. Enough
-        /// data is always kept to restore a snapshot or the last revision that converged.
+        /// The last revision whose rollback data is removed. Data that is needed to restore a
+        /// snapshot or the last converged revision is exempt.
         revisions_through: Revision,
         /// Events before this log index are removed.
         events_before: u64,
@@ -236,7 +236,7 @@ pub enum CommandKind {
         request: RequestId,
         /// The operation's name, as a single word.
         action: Text,
-        /// The object of the operation.
+        /// Identifies what the operation acted on.
         target: Text,
     },
     /// Wraps a command with the caller's identity for the audit log.
@@ -354,9 +354,9 @@ pub struct Settings {
     pub permanent_attempts: u32,
     /// Number of attempts before name conflicts mark a resource as failed.
     pub conflict_attempts: u32,
-    /// Limits the queued work done while applying one log entry. The unit is one resource change or
-    /// one failure reset. A change that adds or removes dependency edges costs more (see
-    /// `item_cost`). Must be at least 1.
+    /// Limits the queued work done while applying one log entry. Changing a resource or resetting
+    /// its failure count costs one item. A change that adds or removes dependency edges costs more
+    /// (see `item_cost`). Must be at least 1.
     pub items_per_entry: u32,
     /// When a resource reaches or leaves its desired state, its dependents are notified. This is
     /// the maximum number of such notifications per log entry. Must be at least 1.

@@ -28,7 +28,7 @@ pub(crate) struct ApplyContext<'s> {
     pub(crate) index: u64,
     pub(crate) stamp: Stamp,
     touched: DirtyKeys,
-    /// Pending writes of rows that are not held in memory, and pending row deletions.
+    /// Row deletions, and writes of data that is stored only on disk.
     rows: PendingRows,
     events: Vec<Event>,
     /// Resources to evaluate before the entry finishes.
@@ -42,8 +42,9 @@ pub(crate) struct ApplyContext<'s> {
     /// Resources that have just become unsettled and whose dependents still need to be notified.
     /// Processed last in, first out.
     pub(crate) unsettling: Vec<ResourceId>,
-    /// How many more dependents this log entry may notify that a dependency has become settled or
-    /// unsettled. Later entries notify the rest.
+    /// The remaining notification budget of this log entry. Each notification informs one dependent
+    /// that a dependency has reached or left its desired state. Later log entries deliver any
+    /// remaining notifications.
     pub(crate) notifications_left: usize,
     /// Stacks whose stored notification progress is out of date.
     ///
@@ -58,8 +59,8 @@ pub(crate) struct ApplyContext<'s> {
     pub(crate) action: StackAction,
     /// While a report is being applied, identifies the reported action and when it started.
     pub(crate) action_start: Option<(InstanceId, ResourceId, ActionStart)>,
-    /// The id scope from the engine report that is being applied: the location and account within
-    /// which the reported physical id is unique. Reset after each report.
+    /// While an engine's report is being applied, the location and account within which its
+    /// physical id is unique. Reset after each report.
     pub(crate) reported: crate::command::ReportedScope,
     /// Set while the state is being loaded from rows, so that replayed notifications have no side
     /// effects, such as emitting events.
@@ -111,7 +112,7 @@ impl<'s> ApplyContext<'s> {
         }
     }
 
-    /// Returns the maximum number of queued items that this entry may process.
+    /// Returns the maximum number of queued items to process while applying one log entry.
     pub(crate) fn items_per_entry(&self) -> usize {
         self.state.cluster.settings.items_per_entry.max(1) as usize
     }
@@ -175,8 +176,8 @@ impl<'s> ApplyContext<'s> {
         self.touched.to_check.insert(id);
     }
 
-    /// Writes a row directly. Most rows are instead generated from the in-memory state at the end
-    /// of the log entry. Use this method for data that is not held in memory.
+    /// Writes a row whose data is not held in memory. Other rows need no explicit write: `finish`
+    /// builds them from the in-memory state.
     pub(crate) fn put(&mut self, key: RowKey, value: RowValue) {
         self.rows.insert(key, Some(value));
     }

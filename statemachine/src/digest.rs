@@ -115,7 +115,7 @@ pub fn fingerprint(definition: Digest, references: &[Reference], inputs: &[Input
         (&input.resource, input.attribute.as_ref())
     }
     let mut inputs: Vec<&Input> = inputs.iter().collect();
-    // The sort is stable, so the first of several inputs for the same reference counts.
+    // If a reference has several inputs, the stable sort ensures that the first is used.
     inputs.sort_by_key(|input| key(input));
     let mut inputs = inputs.into_iter().peekable();
     fingerprint_with(definition, references, |resource, attribute| {

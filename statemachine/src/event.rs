@@ -1,5 +1,7 @@
-//! Events that record what happened to a stack or to the cluster. The node is responsible for
-//! storing and expiring them, keyed by stack, log index and ordinal.
+//! Events that record what happened to a stack or to the cluster.
+//!
+//! The state machine only emits events. The node stores them by stack, log index and ordinal, and
+//! expires them.
 
 use crate::command::StackAction;
 pub use crate::event_kind::EventKind;
@@ -51,8 +53,8 @@ impl Event {
 /// When an action on an instance started.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ActionStart {
-    /// The log index at which the action was first assigned to an engine. 0 means that the start
-    /// must not be reported again, because an earlier event already did so.
+    /// The log index at which the action was first assigned to an engine, or 0 if an earlier event
+    /// already reported that the action had started.
     pub index: u64,
     /// Wall time of the latest assignment, in milliseconds since the Unix epoch.
     pub wall_ms: u64,

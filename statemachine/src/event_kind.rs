@@ -128,8 +128,7 @@ impl EventKind {
         )
     }
 
-    /// Returns whether an event of this kind marks a stack action that is still in progress as
-    /// failed.
+    /// Returns whether an event of this kind causes the running stack operation to fail.
     pub(crate) fn may_fail_stack_action(self) -> bool {
         matches!(self, EventKind::Halted | EventKind::Cancelled)
     }

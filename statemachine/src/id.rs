@@ -49,8 +49,8 @@ number!(
 const INBOX_BIT: u64 = 1 << 63;
 
 impl StackId {
-    /// Returns the id under which signals to the stack itself are stored. The inbox exists as long
-    /// as the stack, so a signal can arrive before its recipient is declared.
+    /// Returns the id of the stack's inbox, which stores signals addressed to the whole stack. The
+    /// inbox exists as long as the stack, so a signal can arrive before its recipient is declared.
     pub const fn inbox(self) -> InstanceId {
         InstanceId(self.0 | INBOX_BIT)
     }

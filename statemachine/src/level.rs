@@ -30,7 +30,7 @@ pub enum Feature {
     /// The default replacement order depends on the resource type: if the old and new objects may
     /// have the same name, the old object is deleted first. A template can override this order.
     ReplacementOrderByType,
-    /// Retrying a failed replacement starts over from the old instance, because the choice between
+    /// Retrying a failed replacement plans the replacement again, because the choice between
     /// create-first and delete-first may have changed since the failure.
     ReplanReplacementOnRetry,
     /// Members maintain a digest of their row changes and compare digests with each other.
@@ -40,16 +40,16 @@ pub enum Feature {
     ExternalReferences,
     /// Resources can import existing objects.
     Imports,
-    /// Failed resources are retried at increasing intervals, or immediately when a dependency
-    /// changes. A failed drift repair does not halt a settled stack.
+    /// Enables retrying failed resources at increasing intervals, or immediately when a dependency
+    /// changes. Also prevents a failed drift repair from halting a stack that had converged.
     RetryAfterFailure,
     /// A renamed resource keeps the instances created under its previous name.
     ResourceRenames,
-    /// A call that an engine declined is treated as having no effect, even if its deadline has not
-    /// passed.
+    /// If an engine declines a provider call, the call is known to have had no effect. Without this
+    /// feature, the instance may have to wait for the call's deadline.
     DeclinedCallsHaveNoEffect,
-    /// If another resource needs the name of a removed resource's object, that object is deleted
-    /// early. Without this feature, the deletion always waits for the object's dependents.
+    /// A removed resource is deleted early if another resource needs to create an object with the
+    /// same name. Without this feature, the deletion always waits for dependents.
     NeededNamesAreFreed,
     /// Revisions record their author.
     RevisionAuthors,
@@ -61,17 +61,17 @@ pub enum Feature {
     /// that one create had no effect, the engine cannot have reached the creates that depend on it.
     /// Those creates are treated as never started.
     FollowersWereNotCalled,
-    /// Access tokens and certificate revocations are stored.
+    /// Enables storing access tokens and certificate revocations.
     AccessControl,
-    /// `anneal resource resolve` cannot assign a physical id that an instance in another namespace
-    /// owns.
+    /// Makes `anneal resource resolve` reject a physical id that is owned by an instance in another
+    /// namespace.
     ResolveWithinNamespace,
     /// Instances can receive signals, and actions can wait for signals.
     Signals,
     /// Resources can have hooks and restricted actions.
     Hooks,
-    /// The state records each stack's last action and its result, object creation and update times,
-    /// and deleted stacks.
+    /// Enables records of deleted stacks, of each stack's last action and result, and of object
+    /// creation and update times.
     StackActionHistory,
     /// Stacks can be abandoned, checked in the background, suspended, tagged and snapshotted.
     /// Objects can be marked unhealthy.
@@ -85,7 +85,7 @@ pub enum Feature {
     EventStartTimes,
     /// The whole cluster can be paused, and re-bootstrapped from a backup.
     ClusterPause,
-    /// Requests are recorded in the audit log, and members can be drained.
+    /// Enables the audit log of requests. Also enables draining members.
     AuditLog,
     /// Workers can register their own resource types with all members.
     WorkerTypes,
@@ -102,24 +102,24 @@ pub enum Feature {
     CallsOutliveEngines,
     /// Signals are recorded in the audit log.
     SignalsAreAudited,
-    /// Marking the health of a nested template or a group applies to every object inside it. Marked
-    /// objects are deleted after their dependents.
+    /// Marking a nested template or a group as healthy or unhealthy applies to every object inside
+    /// it. Marked objects are deleted after their dependents.
     NestedResourcesAreMarked,
-    /// The members of a scaling group need not be numbered consecutively, as in 0, 2, 3. A leader
-    /// that runs an older release would assume consecutive numbers and delete healthy members.
+    /// Allows gaps in the numbering of a scaling group's members, such as 0, 2, 3. A leader that
+    /// runs an older release would assume consecutive numbers and delete healthy members.
     ScalingGroupsHaveGaps,
     /// Engines report the scope (location and account) within which a physical id is unique. Two
     /// instances with equal ids conflict only if their scopes overlap.
     IdsAreScoped,
-    /// `deletion_policy: retain` is also enforced for deletes that are assigned as part of a batch
-    /// (chunk). The state machine rejects such an assignment.
+    /// Rejects a batched delete of an instance with `deletion_policy: retain`.
     ChunksSpareRetained,
     /// Provider text that could be mistaken for one of Anneal's own messages is escaped before it
     /// is stored.
     ExternalTextIsEscaped,
-    /// Stateful objects are deleted or replaced only with a user's consent. Suspicious drift
-    /// repairs, such as recreating many vanished objects at once, wait for approval. Resources can
-    /// be read-only and can ignore changes to properties.
+    /// Requires a user's consent to delete or replace stateful objects. Suspicious drift repairs,
+    /// such as recreating many vanished objects at once, wait for approval.
+    ///
+    /// Also enables read-only resources and `ignore_changes`.
     ConsentRequired,
     /// Hooks on a nested template or group also cover the resources inside.
     ///
@@ -128,11 +128,10 @@ pub enum Feature {
     /// converges. Second, `restricted_actions` also forbids a replacement caused by a change of
     /// resource type.
     CompositeHooks,
-    /// Software deployments can run on `DELETE` and `SUSPEND`.
+    /// Lets software deployments run on `DELETE` and `SUSPEND`. To support this, a delete can wait
+    /// for a signal, and suspending a stack can take several revisions.
     ///
-    /// This involves three changes. A delete can wait for a signal. Suspending a stack can take
-    /// several revisions. The provider call that delivers a create's signal does not count as an
-    /// update.
+    /// Also, a create that resumes after a signal no longer sets the object's update time.
     LifecycleDeployments,
     /// Members of groups can have names other than numbers, and nested stacks can be updated
     /// directly.
@@ -149,16 +148,15 @@ pub enum Feature {
     /// A chunk (a batch of actions that one engine runs in order) can update a resource and then
     /// its dependent.
     UpdatesFormChains,
-    /// Stacks can be declared by Terraform configurations. Their plans list explicit actions for
-    /// the state machine to perform (see `PlannedActions`).
+    /// Enables stacks written as Terraform configurations. A plan for such a stack lists explicit
+    /// actions for the state machine to perform (see `PlannedActions`).
     Configurations,
     /// Stacks can read the outputs of other stacks.
     ///
     /// The leader needs the caller's roles for this. A member that runs an older release would drop
     /// those roles when forwarding the request.
     StackOutputs,
-    /// Namespaces can have a policy, secrets, webhooks and plans under review, and credentials can
-    /// grant the planner role.
+    /// Enables namespace policies, secrets, webhooks and plan reviews, and the planner role.
     Namespaces,
     /// Enables two ways for a workflow to wait. A signal can be sent to a whole stack, which stores
     /// the signal in its inbox. An action can also poll for an external condition, and the polls do
@@ -379,8 +377,8 @@ impl CommandKind {
     }
 }
 
-/// Returns the failure that replaces a "waiting for a signal" result when the cluster's feature
-/// level is too low. Older members would mistake such a result for a completed action.
+/// Returns the failure to report if an action needs to wait for a signal, but the cluster's feature
+/// level is too low. Older members would mistake the waiting action for a completed action.
 fn signals_unsupported() -> ActionResult {
     ActionResult::Failed(Failure {
         class: ErrorClass::Permanent,
@@ -395,8 +393,8 @@ fn signals_unsupported() -> ActionResult {
 
 /// Rewrites an action result for a cluster that does not support `Feature::FlowWaits` yet.
 ///
-/// `Pending` ("poll again later") becomes a transient error, so each poll uses up a retry. A
-/// request to wait for a signal to the whole stack becomes a permanent failure.
+/// `Pending` ("poll again later") becomes a transient error, so each poll uses up a retry. An
+/// action that waits for a stack-level signal fails permanently.
 fn downgrade_flow_wait(result: &mut ActionResult) {
     match result {
         ActionResult::Failed(failure) if failure.class == ErrorClass::Pending => {

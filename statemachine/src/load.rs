@@ -18,8 +18,8 @@ pub enum LoadError {
     /// A row refers to a row that does not exist.
     #[error("row {0:?} references {1}, which does not exist")]
     Dangling(RowKey, String),
-    /// The stored row differs from what the convergence rules compute after loading. The same rules
-    /// ran before the row was saved, so a correctly saved row would not change.
+    /// Re-evaluating the loaded state changed this row. Rows are saved only after evaluation, so
+    /// evaluating a valid state again changes nothing.
     #[error("the stored state is corrupt: row {0:?} is inconsistent with the other rows")]
     NotAtRest(RowKey),
 }

@@ -85,9 +85,9 @@ pub enum RowKey {
     /// The progress of a change that is written as several log entries: the parts received and the
     /// items applied.
     Stage(RequestId),
-    /// A part of a staged change, keyed by the position of its first item.
+    /// A part of a staged change. The `u32` is the part's offset within the change, in items.
     Staged(RequestId, u32),
-    /// The record of an instance that was removed from the state while a lost call could still take
+    /// The record of a removed instance, kept because an interrupted provider call could still take
     /// effect.
     Tombstone(InstanceId),
     /// An access token, keyed by id.
@@ -156,10 +156,8 @@ pub struct ResourceRow {
 /// The fields of a [`ResourceRow`] that are usually unset.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ResourceExtras {
-    /// Set if the provider has reported that the pending change needs a new object.
-    ///
-    /// The value is the fingerprint of the desired state at that time. The report no longer applies
-    /// once the desired state changes.
+    /// The fingerprint of the desired state for which the provider requested a replacement. The
+    /// request no longer applies once the desired state changes.
     pub replacing: Option<Box<Digest>>,
     /// The instance that was deleted before its replacement was created. Cleared once the
     /// replacement settles.
@@ -258,8 +256,7 @@ pub struct AssignmentRow {
     pub definition: Digest,
     /// Deadline for the provider call, in milliseconds on the state machine's clock.
     pub not_after_ms: u64,
-    /// If the action is part of a chunk, the chunk's number within the log entry and the action's
-    /// position in the chunk.
+    /// For a batched action, `(batch number within the log entry, position within the batch)`.
     pub chunk: Option<(u32, u32)>,
     /// Set if the engine's lease ended before it reported a result. The action no longer counts as
     /// running, but a late report is accepted until the instance is reassigned.
@@ -272,12 +269,11 @@ pub struct AssignmentRow {
     /// The dependencies that the instance will have if the action succeeds. While the action runs,
     /// the instance depends on both the old and the new set.
     pub requires_after: Box<[InstanceId]>,
-    /// Set for the first attempt to delete the instance. If the engine declines that attempt, the
-    /// instance can still be put back into use.
+    /// Set for the first attempt to delete the instance. If the engine returns this assignment
+    /// without calling the provider, the instance can still be put back into use.
     pub first_delete: bool,
-    /// The instances that still depended on this instance when its deletion started. Their
-    /// dependency edges were removed, because this instance must be deleted before its replacement
-    /// can be created.
+    /// The dependents that were unlinked from this instance so that its deletion could start. A
+    /// delete-first replacement cannot wait for dependents to switch to the new object.
     pub detached: Box<[InstanceId]>,
 }
 
@@ -285,8 +281,8 @@ pub struct AssignmentRow {
 /// assignment to an engine, whereas this record lasts across all retries.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct EffectRow {
-    /// Log index of the first assignment for this change. Used as the last part of the idempotency
-    /// key.
+    /// The log index at which the first attempt was assigned to an engine. Used as the last part of
+    /// the idempotency key.
     pub key: u64,
     pub action: Action,
     /// The target definition.
@@ -342,9 +338,8 @@ pub struct Output {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct InstanceRow {
     pub resource: ResourceId,
-    /// The instance id in the object's ownership tag. Normally this instance's own id. If this
-    /// instance only tracks a stray object for cleanup, the id of the instance that created the
-    /// object.
+    /// The instance that created the object, as named in the object's ownership tag. Differs from
+    /// this row's own id only if the row tracks a stray object for cleanup.
     pub origin: InstanceId,
     /// Capabilities of the instance's type.
     pub traits: TypeTraits,
@@ -375,8 +370,8 @@ pub struct InstanceRow {
     pub drift: Option<ReportedDrift>,
     /// Set if an operator has cleared an unhealthy mark since the last action.
     pub marked_healthy: bool,
-    /// Set if this instance must be replaced too, because a dependency is deleted before its
-    /// replacement and the instance cannot be updated to refer to the new object.
+    /// Set if this instance must be replaced along with a dependency. The dependency is being
+    /// deleted and recreated, and this instance cannot be updated to refer to the new object.
     pub cascade_replace: bool,
     /// The current assignment, if any.
     pub assignment: Option<Box<AssignmentRow>>,
@@ -449,7 +444,7 @@ pub struct SignalRow {
     pub index: u64,
     /// Arrival time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// The signal's payload. Not held in memory.
+    /// The signal's payload. Stored on disk, but omitted from the in-memory state.
     pub body: Bytes,
 }
 
@@ -517,8 +512,8 @@ pub struct StageRow {
     pub parts: u32,
     /// Number of items received.
     pub items: u32,
-    /// Items before this position have been applied or dropped, although their rows may still
-    /// exist.
+    /// The position of the first item that has not been applied or discarded yet. Earlier items may
+    /// still be in storage.
     pub done: u32,
     /// Deadline for committing the change, in milliseconds on the state machine's clock. `None`
     /// once the change is committed.
@@ -550,7 +545,7 @@ pub struct TombstoneRow {
     pub token: Token,
     /// When the instance was removed, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// The id of the object, if it was deliberately left in place. A late report of this id must
-    /// not cause the object to be deleted.
+    /// The physical id of an object that was deliberately left in place. If an engine reports this
+    /// object later, the object must not be deleted as a stray.
     pub retained: Option<Text>,
 }

@@ -51,9 +51,8 @@ impl ApplyContext<'_> {
         let Some(id) = self.state.stack_named(&namespace, &name) else {
             return Outcome::Rejected(Rejection::StackNotFound { name });
         };
-        // A change that must wait for an earlier change is stored in `stages`, keyed by its request
-        // id. Changes that are uploaded in parts use the same map. Reject the request if its id is
-        // already in use there.
+        // This change may have to be queued in `stages` under its request id. Reject the change if
+        // that id is already taken, for example by a multi-part upload.
         if let Some(stage) = self.state.stages.get(&request) {
             return Outcome::Rejected(Rejection::StageIncomplete {
                 stage: request,
@@ -125,9 +124,8 @@ impl ApplyContext<'_> {
     ) -> Result<bool, Rejection> {
         self.check_base(id, base)?;
         let consent = std::mem::take(&mut difference.consent);
-        // Do not create a revision if the submission changes nothing. The exception is a plan that
-        // lists explicit actions: a new revision makes that plan stale, so the plan cannot be
-        // applied twice.
+        // Do not create a revision if the submission changes nothing. A plan with explicit actions
+        // always gets a revision, which prevents the same plan from being applied twice.
         if difference == Difference::default()
             && consent.actions().is_none_or(|actions| actions.count() == 0)
             && cause == RevisionCause::Declared

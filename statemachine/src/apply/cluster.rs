@@ -53,17 +53,17 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Shortens overly long waits that an earlier release stored.
+    /// Shortens the call deadlines that an earlier release stored for `Unknown` instances.
     ///
     /// An `Unknown` instance waits until its last provider call can no longer take effect. Earlier
-    /// releases waited up to an hour for the call's deadline, even if the engine never made the
-    /// call. This method reduces such waits to a short grace period.
+    /// releases waited up to an hour, even if the engine never made the call. This method reduces
+    /// the wait to a short grace period.
     fn end_declined_calls(&mut self) {
         let deadline_ms = self.late_effect_deadline_ms();
         let waits = |row: &InstanceRow| {
             let effect = row.effect.as_ref();
-            // Include instances that are being probed right now. If the probe finds no object, the
-            // instance goes back to waiting, and would still have the old, long deadline.
+            // Shorten the deadline even if a probe is running. If that probe finds no object, the
+            // instance resumes waiting for the deadline.
             let flight = row.in_flight();
             let is_idle_or_probing = flight.is_none_or(|flight| flight.action == Action::Probe);
             row.observed == ObservedState::Unknown

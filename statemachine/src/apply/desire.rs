@@ -136,9 +136,8 @@ impl ApplyContext<'_> {
     /// still unfinished.
     fn start_submitted_change(&mut self, id: ResourceId, had_trigger: bool) {
         if !had_trigger {
-            // Make sure that this change is attributed to the user. The new definition may add a
-            // reference to a resource that drifted in the past, which would make the change look
-            // like a drift repair. To prevent that, mark all earlier automatic changes as handled.
+            // Ignore all drift from before this submission. Otherwise, adding a reference to a
+            // resource that once drifted would make the user's edit look like a drift repair.
             self.finish_automatic_changes(id, self.index - 1);
         }
         self.withdraw_approvals(id);
@@ -146,9 +145,9 @@ impl ApplyContext<'_> {
 
     /// Updates `moved_from`, which records a rename, when a resource is declared.
     ///
-    /// Only a resource's first declaration sets the previous name. Later changes preserve it,
-    /// because they may arrive before the instances have moved. Declaring a resource under the
-    /// previous name again cancels the move, because that name then refers to a new resource.
+    /// For a rename from A to B, the first declaration of B sets the field. Later changes to B
+    /// preserve it, because they may arrive before the instances have moved. Declaring A again
+    /// cancels the rename, because A is then a new resource.
     fn update_moved_from(&mut self, id: ResourceId, desired: &mut DesiredRow) {
         let resource = self.state.resource(id);
         if resource.definition().is_some() {
@@ -258,7 +257,8 @@ impl ApplyContext<'_> {
         count
     }
 
-    /// Removes a resource from the stack indexes that are derived from its desired state.
+    /// Removes a resource's desired state from the stack's lookup tables, such as
+    /// `parameter_users`.
     fn unlink(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let stack_id = resource.row.stack;

@@ -128,9 +128,9 @@ impl ApplyContext<'_> {
         for id in assigned {
             let row = &self.state.instance(id).row;
             if row.traits.derived_id && row.in_flight().is_some_and(|it| it.is_update_follower()) {
-                // Withdraw the assignment instead of marking the instance as `Unknown`. This type
-                // has no external object, so its state cannot be in doubt. The update was also
-                // queued behind another update in the same batch, and may not be needed.
+                // Withdraw this batched update instead of marking the instance as `Unknown`. The
+                // instance exists only in Anneal's state, so no outcome is in doubt. The update was
+                // assigned before its dependencies had finished, and may not even be needed.
                 self.withdraw_follower(id);
                 continue;
             }

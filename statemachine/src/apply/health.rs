@@ -131,9 +131,9 @@ impl ApplyContext<'_> {
         if !drift.is_some_and(ReportedDrift::is_mark) {
             return;
         }
-        // If a replacement was already scheduled, the instance now gets an in-place update instead.
-        // Scheduling cleared the fingerprint (the digest of the applied inputs), so the instance
-        // still looks out of date.
+        // This also cancels a scheduled replacement. The instance then gets an in-place update,
+        // because scheduling the replacement cleared its fingerprint, which marks it as out of
+        // date.
         self.edit_metadata(id, |row| {
             row.drift = None;
             row.marked_healthy = true;
@@ -176,7 +176,8 @@ impl ApplyContext<'_> {
     /// Schedules the replacement of the stack's instances that are marked unhealthy. Called on
     /// every change to the stack.
     ///
-    /// Does nothing for a plan with explicit actions, which lists the instances to replace itself.
+    /// Does nothing for a plan with explicit actions, because such a plan has its own list of
+    /// replacements.
     pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, consent: &Consent) {
         if self.action == StackAction::Delete || consent.actions().is_some() {
             return;

@@ -39,8 +39,8 @@ impl ApplyContext<'_> {
     /// Discards the data needed to roll back revisions up to and including `through`. The rows are
     /// deleted in batches, possibly over several log entries. Returns `true` if no rows remain.
     pub(crate) fn expire_revisions(&mut self, id: StackId, through: Revision) -> bool {
-        // If rows of earlier expired revisions are still being deleted, only queue the new rows.
-        // Later `Advance` commands delete them in batches.
+        // If an earlier cleanup is still in progress, just add to its queue. Later `Advance`
+        // commands delete the queued rows in batches.
         let in_progress = !self.state.stack(id).expired_history.is_empty();
         let history = &mut self.state.stack_mut(id).history;
         let retained = history.split_off(&Revision(through.0.saturating_add(1)));
@@ -80,8 +80,8 @@ impl ApplyContext<'_> {
             if oldest.get().is_empty() {
                 oldest.remove();
             }
-            // A deleted stack is removed from the state only after its history is gone. This may be
-            // the last row, so check the stack again.
+            // A deleted stack stays in the state until its last history row is gone, so check
+            // whether the stack can be removed now.
             self.schedule_stack_check(id);
             if let Some((name, before)) = item {
                 if let Some(before) = before {

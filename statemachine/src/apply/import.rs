@@ -34,8 +34,8 @@ impl ApplyContext<'_> {
         Outcome::Accepted
     }
 
-    /// Validates imports into resources that the stack already declares. Imports into other
-    /// resources are skipped.
+    /// Validates the imports in `items`. Skips an import if the stack does not declare the target
+    /// resource yet.
     pub(crate) fn check_imports(&self, stack: StackId, items: &[Import]) -> Result<(), Rejection> {
         let names = &self.state.stack(stack).names;
         for item in items {
@@ -86,8 +86,8 @@ impl ApplyContext<'_> {
 
     /// Returns whether an instance already owns `object`.
     ///
-    /// Distinct objects can have the same id, in which case the import appends a suffix to the id.
-    /// Always returns `false` for an id with such a suffix.
+    /// An id with a uniqueness suffix never counts as owned. An import adds that suffix to mark the
+    /// object as distinct from other objects with the same provider id.
     fn is_object_owned(
         &self,
         type_name: &str,
@@ -167,8 +167,8 @@ impl ApplyContext<'_> {
         let Some(definition) = resource.definition() else {
             return Err(Rejection::ResourceNotFound { name: name() });
         };
-        // A type with `derived_id` has no external object, so an id alone is not enough to import
-        // the resource. The request must include the provider's private data.
+        // A `derived_id` resource exists only in Anneal's state, so the provider cannot look it up
+        // by id. The import must supply the provider's private data instead.
         if resource.traits().derived_id && object.private.is_empty() {
             return Err(Rejection::NothingToImport { name: name() });
         }
@@ -226,9 +226,8 @@ impl ApplyContext<'_> {
                 return;
             }
             if row.is_unknown() && (row.on_hold || !row.traits.can_probe) {
-                // An earlier action was interrupted, and the provider cannot determine whether it
-                // created an object. Only an operator can decide that. By requesting the import,
-                // the operator implies that no other object exists.
+                // An interrupted action is waiting for the operator to state whether it created an
+                // object. Treat the import request as a statement that it did not.
                 self.resolve_as_absent(current);
             }
         }

@@ -136,8 +136,8 @@ impl ApplyContext<'_> {
 
     /// Returns `true` if no running engine supports the instance's type.
     ///
-    /// Always `false` for an instance that is tied to a specific host. To give up on such an
-    /// instance, the operator must declare its host gone with `anneal engine forget`.
+    /// Always `false` for an instance that is tied to a specific host. In that case, the operator
+    /// must use `anneal engine forget` to declare that the host is gone.
     fn has_no_engine(&self, id: InstanceId) -> bool {
         let definition = self.state.instance(id).row.definition;
         let type_name = &self.state.catalogue.definition(definition).type_name;
@@ -162,10 +162,9 @@ impl ApplyContext<'_> {
         if let Some(holder) = self.other_holder(id, &physical_id) {
             let message = Message::ResolvedReassigned { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            // Another instance, `holder`, is recorded with the same physical id. The id is a
-            // reusable name, and the operator has stated that it now belongs to `id`, so remove
-            // `holder` from the state. If `holder` has a running action, only clear its physical
-            // id: that action will find no object.
+            // The operator has assigned the object to a different instance, so remove its previous
+            // owner, `holder`, from the state. If `holder` has a running action, only clear its
+            // physical id. That action will find no object.
             match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
                 None => self.forget(holder),

@@ -64,9 +64,9 @@ impl ApplyContext<'_> {
 
     /// After a cluster recovery, lets any host check the outcome of an interrupted provider call.
     ///
-    /// Normally, the host that made the call consults its local record, and a missing record proves
-    /// that the call never started. That proof no longer holds: the old cluster may have stored the
-    /// result, after which the host discarded the record.
+    /// Normally, the host that made the call checks its local record, and a missing record proves
+    /// that the call never started. But hosts discard a record once the cluster has stored the
+    /// result, and the recovery may have lost that result.
     fn unpin_all_calls(&mut self) {
         let all = self.state.instances.iter();
         let pinned = all.filter(|(_, instance)| instance.row.pinned_host().is_some());
@@ -87,9 +87,9 @@ impl ApplyContext<'_> {
                 instance.row.is_absent() && instance.row.in_flight().is_none()
             });
             let can_adopt = !resource.traits().derived_id && resource.row.import.is_none();
-            // Skip a resource of a provider plugin if its create has already failed. Any existing
-            // object with that name belongs to another owner. Plugin objects have no ownership tag,
-            // so adoption could not detect the mistake.
+            // Do not adopt an object for a plugin resource whose create has already failed. A
+            // matching object would belong to another owner, and plugin objects have no ownership
+            // tag that would reveal this.
             let create_failed = resource.traits().outlives_engine && resource.retry_state.is_some();
             resource.definition().is_some() && can_adopt && has_no_object && !create_failed
         };

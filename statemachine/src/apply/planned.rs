@@ -12,8 +12,9 @@ impl ApplyContext<'_> {
     /// Rejects a plan that forgets, taints or restores a busy instance. An instance is busy if it
     /// has a running action or an unknown state.
     ///
-    /// Skipping just that instance would be unsafe. An object that the plan keeps could be deleted,
-    /// or a requested replacement could be lost.
+    /// Applying only the rest of the plan would be unsafe. Without its `forget` action, for
+    /// example, a removed resource's object would be deleted. A requested replacement could also be
+    /// lost.
     pub(crate) fn check_planned_actions(&self, consent: &Consent) -> Result<(), Rejection> {
         let Some(actions) = consent.actions() else {
             return Ok(());
@@ -113,7 +114,7 @@ impl ApplyContext<'_> {
         current.is_some_and(|current| current != id && self.state.instance(current).row.may_exist())
     }
 
-    /// Reassigns the stack's resources that are placed on a specific host to `host`.
+    /// Moves every resource of the stack that has a host placement to `host`.
     ///
     /// All resources are updated in one log entry. Batching is unnecessary, because a stack moves
     /// only after the permanent loss of a host.
@@ -140,9 +141,8 @@ impl ApplyContext<'_> {
     /// Cancels the pending replacements of an earlier plan. Applies to replacements that were
     /// caused by changed values and have not started. Those instances are updated in place instead.
     ///
-    /// The filter uses `wanted_unless_cascaded` in order to ignore `cascade_replace`. That flag is
-    /// set on instances that wait to be deleted ahead of their replacement, and those instances
-    /// must be included.
+    /// Pending delete-first replacements must be cancelled too. `wanted` would exclude them, so the
+    /// filter uses `wanted_unless_cascaded`.
     fn cancel_planned_replacements(&mut self, stack: StackId) {
         let drifted = self.state.stack(stack).drifted.iter().copied();
         let is_waiting = |id: &InstanceId| {

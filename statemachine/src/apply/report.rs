@@ -29,9 +29,8 @@ impl ApplyContext<'_> {
         for item in items {
             outcomes.push(self.apply_report(item));
             self.reported = ReportedScope::default();
-            // Propagate each result before applying the next. The results of a batch arrive in
-            // dependency order, so the next result may require this resource to be marked as up to
-            // date.
+            // Propagate each result immediately. A batch's results arrive in dependency order, and
+            // a later result may need its dependencies to be marked as up to date.
             self.apply_rules();
         }
         Outcome::Reported(outcomes)
@@ -76,8 +75,7 @@ impl ApplyContext<'_> {
     /// Saves the id scope from an engine's report, for use while the report is applied. An id scope
     /// is the location and account within which a physical id is unique.
     ///
-    /// Another instance may have the same physical id but no stored scope. If the engine determined
-    /// that instance's scope too, this method stores it.
+    /// If the report includes `unscoped_holder`, also fills in that other instance's missing scope.
     fn accept_scope(&mut self, reported: ReportedScope) {
         if !self.state.has(Feature::IdsAreScoped) {
             return;
@@ -103,9 +101,8 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(id).row;
         let begun = action_start(self.state, id, self.stamp)?;
         let begun = match row.signal_wait {
-            // An earlier event, emitted when the instance began waiting for a signal, already
-            // reported the start of this action. Set the index to 0 so that the start is not
-            // reported again.
+            // The start of this action was already reported when the instance began waiting for a
+            // signal. An index of 0 means "do not report the start again".
             Some(_) => ActionStart { index: 0, ..begun },
             None => begun,
         };
@@ -309,9 +306,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Handles a create that had no effect. An instance without an object uses no other instance,
-    /// so its recorded dependencies are cleared. They are kept if an earlier attempt may have
-    /// created an object.
+    /// Handles a create that had no effect. Clears the instance's recorded dependencies, unless an
+    /// earlier attempt may have created an object that uses them.
     fn on_create_without_effect(&mut self, id: InstanceId) {
         if !self.state.instance(id).row.is_unknown() {
             self.set_requires(id, Box::default());

@@ -91,9 +91,8 @@ impl ApplyContext<'_> {
         };
         let in_progress = last.result.is_none() && last.action != StackAction::Check;
         if converged {
-            // The stack has converged, so its running operation has succeeded. If the last
-            // operation failed and the stack has just recovered, change that operation's result to
-            // success too.
+            // The stack has converged, so mark its last operation as complete. This includes an
+            // operation that had failed, if the stack has only now recovered.
             let completes =
                 in_progress || (last.result == Some(StackActionResult::Failed) && !was_converged);
             if completes {
@@ -233,8 +232,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Returns whether the stack can make no progress: no action is running, and all work that could
-/// start has already failed. Engine availability is ignored, because an engine may register later.
+/// Returns whether the stack can make no progress: no action is running, and every action that is
+/// not blocked has failed. Engine availability is ignored, because an engine may register later.
 fn is_stuck(stack: &Stack) -> bool {
     let expires_history = stack.row.deleting && !stack.expired_history.is_empty();
     let is_empty = stack.row.deleting && stack.names.is_empty();

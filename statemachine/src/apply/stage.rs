@@ -39,9 +39,9 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(Rejection::DuplicateResource { name });
         }
         let stack_id = part.stack.filter(|id| self.state.stacks.contains_key(id));
-        // Check the limit on resources per stack. Count `set` and `remove` separately, so that a
-        // full stack can still swap all its resources in one change. A stack may already exceed the
-        // limit if the limit was lowered, so always allow the stack's current size.
+        // Check the limit on resources per stack. `set` and `remove` may each reach the limit, so
+        // that one change can remove N resources and add N others. Always allow the stack's current
+        // size, because the limit may have been lowered.
         let declared_count = stack_id.map_or(0, |id| self.state.stack(id).declared.names);
         let (sets, removes) = stage.map_or((0, 0), Stage::size);
         let larger = (sets + part.set.len() as u64).max(removes + part.remove.len() as u64);

@@ -49,8 +49,8 @@ pub enum DeletionPolicy {
 /// The order of the create and the delete in a replacement.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum ReplacementPolicy {
-    /// Use [`CreateFirst`](Self::CreateFirst), unless the old and new objects might have the same
-    /// name.
+    /// Delete the old object first if the replacement might have the same name. Otherwise, use
+    /// [`CreateFirst`](Self::CreateFirst).
     #[default]
     ByType,
     /// Create the replacement, then delete the old instance.
@@ -114,9 +114,9 @@ pub struct Policy {
     pub allow_destructive_repair: Option<bool>,
     /// Set if the resource only reads external data, like a Terraform data source.
     ///
-    /// The data is read again whenever a user submits the stack. If the new data requires deleting
-    /// or replacing an object, the submission does not count as approval. New data that a
-    /// background drift check finds is only reported.
+    /// The data is read again whenever a user submits the stack. Any deletion or replacement that
+    /// results from new data needs separate approval. A background drift check reports new data but
+    /// does not apply it.
     pub read_only: bool,
     /// Properties that are set on create and ignored afterwards, as JSON pointers. The empty
     /// pointer selects all properties. Only engines and the planner interpret these paths.
@@ -150,11 +150,12 @@ pub struct TypeTraits {
     pub derived_id: bool,
     /// Repeating a call with the same idempotency key has no additional effect.
     pub honours_keys: bool,
-    /// Once the provider has seen a probe's fencing token, it rejects calls with smaller tokens.
+    /// Whether the provider supports fencing: after a probe, it rejects delayed calls whose token
+    /// is older than the probe's token.
     pub fences: bool,
     /// The provider can determine whether an object exists.
     pub can_probe: bool,
-    /// Physical ids are names chosen by the definition, such as a path or a bucket name.
+    /// Whether physical ids are names that the user chooses, such as a path or a bucket name.
     pub id_is_name: bool,
     /// Running calls can be cancelled.
     pub cancellable: bool,
@@ -163,12 +164,12 @@ pub struct TypeTraits {
     /// The provider can find an object only by its physical id. If a create is interrupted before
     /// the id is known, an operator must state whether the object exists.
     pub by_id_only: bool,
-    /// Objects cannot be updated in place. If an object that they reference is deleted ahead of its
-    /// replacement, they are deleted even earlier, and recreated afterwards.
+    /// Whether every change requires a new object. If such an object references a dependency that
+    /// is deleted and recreated, the object is deleted first and recreated last.
     pub replace_only: bool,
-    /// Calls keep running after their engine is lost, and only engines on the same host can
-    /// determine the result. Must not be set for types that are host-bound or honour idempotency
-    /// keys.
+    /// Whether provider calls keep running after their engine dies. Only engines on the same host
+    /// can then determine the result. Must not be set for types that are host-bound or honour
+    /// idempotency keys.
     pub outlives_engine: bool,
     /// Identifies the provider's target, such as a region. Equal ids in different realms refer to
     /// different objects. Zero means unspecified.
@@ -232,8 +233,8 @@ pub struct SetResource {
 pub struct ExistingObject {
     /// The provider's id for the object.
     ///
-    /// Empty when recovering from the loss of a cluster. The provider then adopts the object that
-    /// the old cluster created for this resource, or creates a new object if none is found.
+    /// An empty id is used in disaster recovery. It tells the provider to search for the object
+    /// that the old cluster created for this resource, and to create a new object if none is found.
     pub physical_id: Text,
     /// Private provider data from the tool that previously managed the object, or empty.
     pub private: Bytes,
@@ -282,8 +283,8 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// Returns whether a user submitted this change. Such a change makes hooks pause again and
-    /// updates resources that set `always_update`. Suspending or resuming a stack does not count.
+    /// Returns whether a user submitted this change. Such a change re-arms hooks and updates
+    /// resources that set `always_update`. Suspending or resuming a stack does not count.
     pub(crate) fn is_user_submission(&self) -> bool {
         let is_suspend_or_resume = matches!(
             self.action,
@@ -371,8 +372,8 @@ pub struct StackOptions {
     /// Whether the stack's servers should be suspended. The planner carries this out by changing
     /// the servers' definitions.
     pub suspended: bool,
-    /// Lets changes that no user submitted delete or replace stateful objects without approval.
-    /// Such changes are drift repairs and the revisions that the cluster creates itself.
+    /// Whether automatic changes may delete or replace stateful objects without approval. Automatic
+    /// changes are drift repairs and the revisions that the cluster creates itself.
     pub allow_destructive_repair: bool,
 }
 
@@ -412,8 +413,8 @@ pub enum Change {
         /// The stack's contents, as a difference from an empty stack.
         difference: Difference,
     },
-    /// Applies a new template or a patch. An empty difference resets failures without creating a
-    /// revision.
+    /// Applies a new template or a patch. If `difference` is empty, failed resources are retried
+    /// and no revision is created.
     Update {
         /// The revision that `difference` is relative to.
         base: Revision,
@@ -496,8 +497,8 @@ pub struct StagePart {
     pub part: u32,
     /// The stack to change, or `None` if the stack does not exist yet.
     ///
-    /// Knowing the stack lets the state machine count each part's resources on arrival. Otherwise
-    /// the commit would have to process all parts at once.
+    /// A large change is uploaded in parts. Naming the stack here lets each part's resources be
+    /// counted on arrival, instead of all at once at commit time.
     pub stack: Option<StackId>,
     /// Resources to add or modify.
     pub set: Vec<SetResource>,
@@ -512,7 +513,7 @@ pub struct CommitStaged {
     pub stage: RequestId,
     /// The total number of parts.
     pub parts: u32,
-    /// The `Create`, `Update` or `Rollback` to commit. Its difference must not set or remove
-    /// resources, because those come from the staged parts.
+    /// The `Create`, `Update` or `Rollback` to commit. The resources were already uploaded in
+    /// parts, so `difference.set` and `difference.remove` must be empty.
     pub change: ChangeStack,
 }

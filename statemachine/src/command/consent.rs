@@ -1,4 +1,4 @@
-//! The consent that a command gives to destroy stateful objects.
+//! Specifies which stateful objects a command is allowed to delete or replace.
 
 use crate::command::PlannedStep;
 use crate::id::{InstanceId, Text};
@@ -13,8 +13,8 @@ pub const MAX_PLANNED_ACTIONS: usize = 5_000;
 /// The deletions and replacements that a stack change consents to.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Consent {
-    /// Consents to every deletion and replacement that the change causes, until the stack
-    /// converges. Used for a submission without a plan, and for a rollback.
+    /// Allows every deletion and replacement that the change causes, until the stack converges.
+    /// Used for a submission without a plan, and for a rollback.
     #[default]
     Submission,
     /// Consents to deleting the resources that the change removes, and to deleting or replacing the
@@ -31,8 +31,8 @@ pub enum Consent {
     /// Consents only to deleting the resources that the change removes. Used when a scaling signal
     /// resizes a group.
     Removals,
-    /// Consents to nothing. A stateful object is then deleted or replaced without approval only if
-    /// its stack or resource sets `allow_destructive_repair`.
+    /// No consent is given. Deleting or replacing a stateful object needs separate approval, unless
+    /// the stack or resource sets `allow_destructive_repair`.
     Withheld,
 }
 
@@ -90,7 +90,8 @@ impl PlannedActions {
     }
 }
 
-/// An operator's decision about specific objects. Unused approvals expire when the stack converges.
+/// An operator's permission to destroy or repair specific objects. Unused approvals expire when the
+/// stack converges.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Approval {
     /// Instances that may be deleted or replaced.
@@ -112,12 +113,12 @@ pub enum ConsentScope {
     Plan,
     /// Consents only to deleting the resources that the change removes. See [`Consent::Removals`].
     Removals,
-    /// Consents to no deletion or replacement. See [`Consent::Withheld`].
+    /// No consent is given. See [`Consent::Withheld`].
     Withheld,
 }
 
 impl Consent {
-    /// Returns the explicit action lists of a reviewed plan, or `None` for other kinds of consent.
+    /// Returns the plan's actions for `Consent::Actions`, and `None` for the other variants.
     pub fn actions(&self) -> Option<&PlannedActions> {
         match self {
             Consent::Actions(actions) => Some(actions),
@@ -125,7 +126,7 @@ impl Consent {
         }
     }
 
-    /// Returns the kind of this consent, without the lists of instances that a plan carries.
+    /// Returns the `ConsentScope` that corresponds to this variant.
     pub fn scope(&self) -> ConsentScope {
         match self {
             Consent::Submission => ConsentScope::Submission,

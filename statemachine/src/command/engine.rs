@@ -49,7 +49,7 @@ pub struct AssignItem {
     /// Deadline for the provider call, in milliseconds on the state machine's clock
     /// (`Stamp::state_ms`), not wall time.
     pub not_after_ms: u64,
-    /// Items of a command that share this number form a chunk, which a single engine executes in
-    /// order.
+    /// The batch (chunk) that this action belongs to, numbered within the command. A single engine
+    /// runs a batch's actions in order.
     pub chunk: Option<u32>,
 }

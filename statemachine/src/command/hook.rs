@@ -8,8 +8,7 @@ use std::fmt;
 pub enum Hook {
     /// Pauses before the resource is created.
     PreCreate,
-    /// Pauses before the resource is compared with a new submission, even if the resource is
-    /// unchanged.
+    /// Pauses before a stack update processes the resource, even if the resource is unchanged.
     PreUpdate,
     /// Pauses before the resource is deleted.
     PreDelete,

@@ -15,8 +15,8 @@ pub struct PlannedStep {
 
 /// The actions of a [`PlannedStep`].
 ///
-/// A step controls when an action runs, but never causes an action. For example, a listed instance
-/// is deleted only if the change also removes or replaces that instance.
+/// Steps only order actions that would happen anyway. For example, an instance in `DeleteFirst` is
+/// deleted only if the change also removes or replaces that instance.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum StepActions {
     /// Deletes these instances without waiting for any create or update. An ordinary deletion would

@@ -46,7 +46,8 @@ pub struct ReportedObject {
     /// For each reference in the definition, the digest of the value that the engine used. The
     /// state machine computes the instance's fingerprint from these digests.
     pub inputs: Vec<Input>,
-    /// Set if the object exists but is unhealthy, which prevents the resource from settling.
+    /// Set if the object exists but is unhealthy. The resource has then not reached its desired
+    /// state.
     pub unhealthy: bool,
     /// A note for the user about an otherwise successful action.
     pub remark: Option<Text>,
@@ -159,11 +160,12 @@ pub enum ActionResult {
     Probed(ProbeResult),
     /// An update or delete found that the object no longer exists.
     Gone,
-    /// A create found that its name is used by an object that does not belong to this instance.
+    /// A create failed because the requested name is taken by an object that this instance does not
+    /// own.
     Conflict {
         /// The provider's error message.
         message: Text,
-        /// The name that the create found to be in use, as a physical id.
+        /// The physical id of the conflicting object, if known.
         physical_id: Option<Text>,
     },
     /// Delivers a physical id that the engine learned too late, after the action's result was

@@ -11,8 +11,8 @@ use crate::id::InstanceId;
 /// [`Feature::IdsAreScoped`](crate::level::Feature::IdsAreScoped) was enabled.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord)]
 pub struct IdScope {
-    /// Identifies where the physical id is unique, such as a collection in a REST API, as a digest.
-    /// Zero matches any location.
+    /// Digest of the object's location, such as a collection in a REST API. Zero matches any
+    /// location.
     pub location: u64,
     /// Digest of the account within the location. Zero matches any account.
     pub account: u64,
@@ -25,7 +25,8 @@ impl IdScope {
         self.location != 0
     }
 
-    /// Returns whether equal ids in the two scopes must be treated as the same object.
+    /// Returns whether the two scopes overlap. If so, a physical id is assumed to identify the same
+    /// object in both.
     pub fn overlaps(self, other: IdScope) -> bool {
         let matches = |left: u64, other: u64| left == 0 || other == 0 || left == other;
         !self.is_scoped()
@@ -50,7 +51,7 @@ pub struct ReportedScope {
     /// Whether several instances in this scope may own the same object. If so, equal ids are not a
     /// conflict, and the object is deleted only with the last of these instances.
     pub shared: bool,
-    /// Another instance that has the same physical id but no stored scope, and the scope that the
-    /// engine computed for that instance. The state machine stores this scope.
+    /// Fills in the missing scope of another instance with the same physical id. The engine
+    /// computes the scope, and the state machine stores it.
     pub unscoped_holder: Option<(InstanceId, IdScope)>,
 }

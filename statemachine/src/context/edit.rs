@@ -78,7 +78,8 @@ impl ApplyContext<'_> {
     }
 
     /// Sets whether an instance must be replaced because one of its dependencies is being replaced.
-    /// Unlike `edit`, this queues the resource for evaluation without marking it as unsettled.
+    /// Queues the owning resource for evaluation but, unlike `edit`, does not mark it as out of
+    /// date.
     pub(crate) fn set_cascade_replace(&mut self, id: InstanceId, cascade: bool) {
         let row = &mut self.state.instance_mut(id).row;
         if std::mem::replace(&mut row.cascade_replace, cascade) != cascade {
@@ -88,8 +89,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Modifies an instance's row. If this is the resource's current instance, also marks the
-    /// resource as unsettled.
+    /// Modifies an instance's row. If the instance is current, also marks the owning resource as
+    /// possibly out of date (unsettled).
     ///
     /// `change` must not modify the role, host, physical id or dependencies, which have their own
     /// setters.
@@ -147,9 +148,9 @@ impl ApplyContext<'_> {
             (true, false) => self.on_action_ended(id),
             _ => {}
         }
-        // Notify dependencies and dependents if either state changed. While an action runs, the
-        // lifecycle state stays `Running`, but a delayed result of an earlier action can still
-        // change the observed state.
+        // Notify dependencies and dependents if the lifecycle state or the observed state changed.
+        // Both checks are needed: a late result can change the observed state while the lifecycle
+        // state stays `Running`.
         if before != after || observed_before != observed_after {
             self.wake_neighbours(id);
         }
@@ -229,8 +230,8 @@ impl ApplyContext<'_> {
         self.wake_unknown_requirers(id);
     }
 
-    /// Re-evaluates the instance's dependents that are `Unknown`. Dependencies are probed first, so
-    /// the probes of those dependents may have been waiting for this instance.
+    /// Re-evaluates the instance's `Unknown` dependents. Their probes may have been waiting for
+    /// this instance to be probed first.
     pub(crate) fn wake_unknown_requirers(&mut self, id: InstanceId) {
         if self.state.unknown_instances == 0 {
             let is_unknown = |id| self.state.instance(id).row.is_unknown();
@@ -289,8 +290,8 @@ impl ApplyContext<'_> {
         self.enqueue(owner);
     }
 
-    /// Called when the dependents of an instance change. If the instance awaits deletion,
-    /// re-evaluates its resource, because the deletion may no longer be blocked.
+    /// If the instance awaits deletion, schedules a check of whether the deletion can start. Called
+    /// when the instance's dependents change.
     fn wake_deposed(&mut self, id: InstanceId) {
         if let Some(instance) = self.state.instances.get(&id)
             && (instance.unwanted || !instance.row.is_current())
@@ -363,8 +364,8 @@ impl ApplyContext<'_> {
         self.state.resource_mut(from).current = None;
     }
 
-    /// Sets an instance's physical id and updates the id indexes. If the instance has no `IdScope`,
-    /// no other instance without a scope may already hold that id.
+    /// Sets an instance's physical id and updates the id indexes. Among instances without an
+    /// `IdScope`, the id must be unique.
     pub(crate) fn set_physical_id(&mut self, id: InstanceId, physical_id: Option<Text>) {
         let row = &self.state.instance(id).row;
         if row.physical_id == physical_id {
@@ -541,9 +542,9 @@ impl ApplyContext<'_> {
     /// object belongs.
     fn write_tombstone(&mut self, id: InstanceId, has_vanished: bool) {
         let row = &self.state.instance(id).row;
-        // Normally, an object that an engine reports after its instance was removed is deleted as a
-        // stray. But if the provider reported a stateful object as gone, that may have been wrong.
-        // Record that such an object must be kept if it reappears.
+        // If an engine later reports an object for this instance, that object is normally deleted
+        // as a stray. Exempt a stateful object that was reported missing, because the provider may
+        // have been mistaken.
         let is_spared = has_vanished && self.needs_consent(id);
         let resource = &self.state.resource(row.resource).row;
         let stack = &self.state.stack(resource.stack).row;
@@ -564,8 +565,8 @@ impl ApplyContext<'_> {
         self.touch_tombstone(id);
     }
 
-    /// Called when another resource needs the name that the object of `holder` has. Re-evaluates
-    /// `holder`, which may now be deleted early to free that name.
+    /// Re-evaluates `holder` because another resource needs its object's name. `holder` may now be
+    /// deleted early to free that name.
     pub(crate) fn wake_holder(&mut self, holder: InstanceId) {
         if self.state.has(Feature::NeededNamesAreFreed)
             && let Some(instance) = self.state.instances.get(&holder)

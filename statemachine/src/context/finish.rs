@@ -5,8 +5,8 @@ use crate::id::RetrySubject;
 use crate::outcome::{Applied, Outcome};
 use crate::row::{RetryRow, RowKey, RowValue};
 
-/// Writes a retry row immediately. Unlike other rows, it cannot be built when the entry finishes,
-/// because the error message is not held in memory.
+/// Writes a retry row immediately. `finish` builds most rows from the in-memory state, but that
+/// state does not include the error message.
 pub(crate) fn put_retry_row(context: &mut ApplyContext<'_>, subject: RetrySubject, row: RetryRow) {
     context.put(RowKey::Retry(subject), RowValue::Retry(row));
 }

@@ -1,9 +1,8 @@
 //! Finds the *holder* of an object: the instance that owns the object.
 //!
-//! An object can be looked up by two ids. The *display id* is the id that a provider plugin
-//! assigned, which is not always unique. The *physical id* is the display id plus a suffix that
-//! Anneal adds to make it unique. The lookup by display id detects when several stacks refer to the
-//! same object.
+//! The ids that provider plugins assign (*display ids*) are not always unique, so Anneal appends a
+//! suffix to form the *physical id*. Two stacks could then track the same object under different
+//! suffixes. Looking up the display id detects this case.
 
 use crate::command::{IdScope, TypeTraits, Value};
 use crate::context::ApplyContext;
@@ -18,11 +17,9 @@ impl ApplyContext<'_> {
         &self.state.catalogue.definition(definition).type_name
     }
 
-    /// Returns the realm (such as a region) that the instance will be in once `definition` is
-    /// applied.
-    ///
-    /// The realm is stored only for the resource's desired definition. For any other definition,
-    /// returns the instance's current realm.
+    /// Returns the instance's realm, such as a region. If `definition` is the resource's desired
+    /// definition, returns that definition's realm instead. Realms are not stored for other
+    /// definitions.
     pub(crate) fn realm_of(&self, id: InstanceId, definition: Digest) -> u32 {
         let row = &self.state.instance(id).row;
         let resource = self.state.resource(row.resource);
@@ -32,8 +29,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the scope within which the instance's physical id is unique. If the engine report
-    /// being applied specifies a scope, that scope overrides the stored scope.
+    /// Returns the location and account within which the instance's physical id is unique. Prefers
+    /// a newly reported value to the stored value.
     pub(crate) fn scope_of(&self, id: InstanceId) -> IdScope {
         match self.reported.scope.is_scoped() {
             true => self.reported.scope,
@@ -61,9 +58,9 @@ impl ApplyContext<'_> {
         if in_scope.is_some() || !self.reported.shared {
             return in_scope;
         }
-        // No owner was found in this id scope. For `shared` ids, however, the scope is derived from
-        // the definition, so an older instance may have the same object under a different scope.
-        // Search all scopes, but accept only an instance of this stack that is due for deletion.
+        // The scope of a `shared` id is derived from the definition, so an edit can change the
+        // scope while the object stays the same. The owner may therefore be an old instance in
+        // another scope. Accept only an instance of this stack that is due for deletion.
         let stack_of = |id: InstanceId| {
             let resource = self.state.instance(id).row.resource;
             self.state.resource(resource).row.stack
@@ -80,14 +77,14 @@ impl ApplyContext<'_> {
     fn scoped_holder(&self, id: InstanceId, physical_id: &str) -> Option<InstanceId> {
         let row = &self.state.instance(id).row;
         if row.seen_present && row.physical_id.as_deref() == Some(physical_id) {
-            // No conflict: the instance already owned this object. Its id scope may have changed in
-            // an update, but the object is the same.
+            // No conflict: the instance already owned this object, even if an update has changed
+            // the recorded location or account.
             return None;
         }
         if self.is_importing_by_id(id) {
             // Look for an owner in all accounts, because different credentials may reach the same
-            // object. This stricter check is safe: an import creates nothing, so rejecting it
-            // cannot leak an object.
+            // object. A false match is safe here: unlike a create, a rejected import leaves no new
+            // object behind.
             let scope = self.scope_of(id).in_any_account();
             return self.state.other_holders(id, physical_id, scope).next();
         }
@@ -149,12 +146,13 @@ impl ApplyContext<'_> {
         exact.or_else(|| self.others_with_display_id(id, physical_id).next())
     }
 
-    /// Returns another instance that already owns the object which an engine reported for `id`.
+    /// Checks whether the object that an engine reported for instance `id` already has another
+    /// owner, and returns that owner.
     ///
-    /// Anneal may append a suffix to a provider's id to make it unique. If an existing object was
-    /// looked up, its owner may have the same id with a different suffix, so the suffix is ignored.
-    /// This applies after an import, and after an interrupted create whose host can no longer
-    /// supply the result.
+    /// Physical ids are normally compared in full, including Anneal's uniqueness suffix. The suffix
+    /// is ignored if the engine looked up an existing object, because the owner may use a different
+    /// suffix. Engines look up objects for imports, and for interrupted creates whose result is no
+    /// longer available.
     pub(crate) fn holder_of_reported(
         &self,
         id: InstanceId,
@@ -186,9 +184,9 @@ impl ApplyContext<'_> {
             Some(object) if *object.physical_id == *display => {
                 self.other_holder_of_object(id, physical_id)
             }
-            // The provider returned a different id from the id that was imported. Some providers
-            // give many objects the same id, so a match without Anneal's suffix proves little.
-            // Accept such a match only if the attributes agree too.
+            // The provider returned a different id than the import specified. Some providers give
+            // many objects the same id. So unless the full physical id matches, require the
+            // attributes to match too.
             Some(_) => self.other_holder(id, physical_id).or_else(|| {
                 let mut by_display_id = self.others_with_display_id(id, physical_id);
                 by_display_id.find(|holder| self.attributes_match(*holder, values))
@@ -198,8 +196,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether each of `values` equals the instance's stored attribute of the same name, if
-    /// any. A null on either side counts as equal, because imports leave many attributes null.
+    /// Returns whether `values` agree with the instance's stored attributes. Ignores attributes
+    /// that are missing or null on either side, because imports leave many attributes null.
     fn attributes_match(&self, id: InstanceId, values: &[Value]) -> bool {
         let null = value_digest(b"null");
         let outputs = &self.state.instance(id).row.outputs;

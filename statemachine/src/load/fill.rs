@@ -1,5 +1,5 @@
-//! Inserts rows into the state and builds the indexes that derive from individual rows. The
-//! convergence rules compute the remaining state afterwards.
+//! The first phase of loading: inserts rows into the state and builds simple indexes. Data that
+//! depends on several rows is computed afterwards, by evaluating each resource.
 
 use crate::command::Policy;
 use crate::id::RetrySubject;
@@ -248,9 +248,8 @@ fn insert_resource(
 /// Builds the index of dependents, and counts each resource's unsettled (not yet up-to-date)
 /// dependencies.
 ///
-/// At this stage of loading, all dependencies count as unsettled. The exception is a dependency
-/// that was partway through telling its dependents that it had become unsettled. Dependents that
-/// were not told yet must still count it as settled.
+/// Every dependency initially counts as unsettled, unless the resource still has a pending
+/// notification about it. Delivering that notification increments the count later.
 fn link_resources(state: &mut State) -> Result<(), LoadError> {
     for (id, resource) in state.resources.iter_mut() {
         for required in &resource.row.requires {

@@ -15,8 +15,9 @@ const ESCAPE: char = '\u{1}';
 
 /// Encodes a message for an event of type `kind`. For a failed attempt, pass [`EventKind::Failed`].
 ///
-/// Set `escapes` if the cluster has [`crate::level::Feature::ExternalTextIsEscaped`]. Otherwise,
-/// external text that happens to match a pattern is later decoded as that pattern's message.
+/// Set `escapes` if the cluster has [`crate::level::Feature::ExternalTextIsEscaped`]. Without
+/// escaping, external text that looks like one of Anneal's own messages is later decoded as that
+/// message.
 ///
 /// # Panics
 ///

@@ -15,9 +15,8 @@ pub enum Origin {
     /// A user submitted the change without a plan. This consents to replacing both the changed
     /// resource and any dependents that the change affects.
     Submission = 1,
-    /// The change comes from an applied plan, or is a removal caused by a scaling signal. The
-    /// consent covers only this resource. With `Submission`, it would also cover affected
-    /// dependents.
+    /// The change comes from an applied plan, or is a removal caused by a scaling signal. Unlike
+    /// `Submission`, this origin does not permit destroying the resource's dependents.
     Plan = 2,
     /// Anneal started the change itself, for example to repair drift.
     Automatic = 3,
@@ -52,25 +51,23 @@ impl std::fmt::Debug for Cause {
     }
 }
 
-/// Determines whether earlier consent to destructive actions in a stack is still valid. Each
-/// submission or approval is stored with its log index, which is compared with the indexes in this
-/// struct.
+/// Tracks when permission to delete or replace a stack's objects expires. Each submission or
+/// approval has a log index, and the `*_at` fields are the cutoffs for that index.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct StackConsent {
     /// The log index at which the stack last converged. Submissions and approvals up to this index
-    /// no longer permit destructive actions.
+    /// have expired.
     ///
-    /// Zero if the stack has not converged since the cluster began to require consent. Unfinished
-    /// work from an earlier release then counts as approved, as if a user had submitted every
-    /// resource.
+    /// Zero if the stack has not converged since the cluster was upgraded to require consent. All
+    /// unfinished changes then count as submitted by a user.
     pub converged_at: u64,
     /// The log index of the last applied plan. Submissions and approvals from before this index no
     /// longer count as consent.
     pub planned_at: u64,
-    /// The log index of the stack's latest drift repair, or of the latest refresh of a read-only
-    /// resource. Approvals given before this index do not apply to the resulting changes.
+    /// The log index of the stack's latest drift repair or refresh of a read-only resource. An
+    /// automatic change can use an approval only if the approval is at least this recent.
     pub drifted_at: u64,
-    /// Recent disappearances of objects, with at most one entry per provider.
+    /// The number of objects that were recently found missing, per provider.
     pub vanished: Vec<VanishCount>,
     /// The last applied plan. Stored only if the plan lists explicit actions, as the plan of a
     /// Terraform configuration does.
@@ -100,23 +97,24 @@ pub struct VanishCount {
     pub since_ms: u64,
 }
 
-/// A resource's progress on changes that no user requested, such as drift repairs. Each change is
-/// identified by its log index.
+/// Tracks which of a resource's automatic changes, such as drift repairs, have finished. Each
+/// change is identified by its log index.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct AutomaticChanges {
-    /// The log index at which this resource began an automatic change, such as a drift repair. 0 if
-    /// no such change is in progress. A change that merely follows from a dependency's automatic
-    /// change does not count.
+    /// The log index at which this resource began an automatic change, such as a drift repair, or 0
+    /// if none is in progress. Not set if the resource merely receives new values from a repaired
+    /// dependency.
     pub started_at: u64,
-    /// The resource has finished all automatic changes up to this log index, including those that
-    /// came from its dependencies.
+    /// The log index up to which the resource has finished all automatic changes, including those
+    /// caused by dependencies.
     ///
-    /// Approvals given up to this index have expired, because those changes needed no replacement.
+    /// Unused approvals up to this index have expired, so they cannot permit a later, unrelated
+    /// replacement.
     pub applied_through: u64,
     /// Set while the resource recreates a stateful object that was reported missing.
     ///
-    /// The report may have been wrong. If the create then fails, the usual cleanup could delete the
-    /// original object.
+    /// Cleaning up after a failed create then needs consent. The original object may still exist,
+    /// and the cleanup could delete it.
     pub is_recreating: bool,
 }
 
@@ -133,8 +131,8 @@ pub struct RepairStreak {
 /// replaced.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct InstanceConsent {
-    /// Why and when the instance's attribute values last changed. If the new values force a
-    /// dependent to change, this cause determines whether that change counts as approved.
+    /// Why and when the instance's attribute values last changed. Dependents inherit this cause,
+    /// which determines whether replacing them needs approval.
     pub outputs_changed: Option<Cause>,
     pub extras: Sparse<ConsentExtras>,
 }

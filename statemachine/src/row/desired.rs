@@ -1,4 +1,5 @@
-//! The desired state of a resource, which resource rows, staged items and undo records contain.
+//! The stored form of a resource's desired state. Used in resource rows, staged changes and undo
+//! records.
 
 use crate::command::{Policy, TypeTraits};
 use crate::digest::Digest;

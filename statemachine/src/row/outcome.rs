@@ -87,27 +87,27 @@ pub enum AssignRejection {
     /// The action cannot start yet.
     #[error("{0}")]
     Blocked(WaitReason),
-    /// The item cannot be part of its chunk.
+    /// The action cannot be added to the requested batch (chunk).
     #[error("the action cannot be batched with other actions: {0}")]
     NotInChunk(ChunkRejection),
 }
 
-/// The reason an item cannot be part of a chunk.
+/// The reason an action cannot be added to a chunk: a batch of actions that one engine runs in
+/// order.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum ChunkRejection {
-    /// The action cannot be part of a batch. A batched action is assigned before its dependencies
-    /// are ready. That is allowed for a resource's first create and for a simple in-place update
-    /// (see `rules::chain`), but not for this action.
+    /// The action is neither a resource's first create nor a simple in-place update (see
+    /// `rules::chain`). Only those can be assigned before their dependencies are ready.
     #[error("only initial creates, in-place updates and deletes can be batched")]
     NotACreate,
-    /// The resource type cannot be probed. If the engine dies, every action in its chunk has an
-    /// unknown outcome, so only types that can be probed may be batched.
+    /// The provider cannot check whether an action took effect. Batching requires that check,
+    /// because an engine crash leaves the outcome of every action in the batch unknown.
     #[error("the provider cannot check whether an interrupted action took effect")]
     CannotProbe,
-    /// A dependency outside the chunk is not settled.
+    /// The resource has a dependency that is neither up to date nor part of the batch.
     #[error("the action must wait for a dependency to become ready")]
     Dependency,
-    /// An instance outside the chunk still depends on the instance.
+    /// The instance has a dependent that this batch does not delete.
     #[error("another resource still depends on this resource")]
     StillRequired,
     /// The chunk is already assigned to a different engine.
@@ -192,7 +192,8 @@ pub enum Rejection {
         /// Number of parts expected.
         expected: u32,
     },
-    /// The commit contains resources of its own, or is not a create, update or rollback.
+    /// The command that commits a staged change is invalid. The command must be a create, update or
+    /// rollback, and must not list resources, because those were uploaded earlier.
     #[error(
         "internal error: invalid request to commit an uploaded change: expected a create, \
          update or rollback without additional resources"
@@ -201,8 +202,8 @@ pub enum Rejection {
     /// The engine has expired or registered again.
     #[error("engine {0} is not live")]
     EngineNotLive(EngineRef),
-    /// The engine has registered again since this registration was sent, so `previous_incarnation`
-    /// does not match. Holds the current incarnation, which is 0 if the member has no engine.
+    /// The registration request is stale: its `previous_incarnation` is not the engine's current
+    /// incarnation. Holds the current incarnation, which is 0 if the member has no engine.
     #[error("the registration request is outdated: the engine is already registered as {0}")]
     EngineChanged(EngineRef),
     /// The host cannot be forgotten while it has a live engine.

@@ -10,8 +10,8 @@ use crate::row::StackConsent;
 pub struct StackRow {
     pub namespace: Text,
     pub name: Text,
-    /// Whether the stack can be looked up by name. This is `false` for a deleted stack that was
-    /// recreated only to clean up orphaned objects.
+    /// Whether the stack can be looked up by name. `false` if the stack was already deleted, and
+    /// this row only tracks stray objects that were reported afterwards.
     pub owns_name: bool,
     /// The latest revision.
     pub revision: Revision,
@@ -40,13 +40,11 @@ pub struct StackRow {
     pub events_from: u64,
     /// Accepted changes that are not fully applied yet, oldest first.
     pub queue: Vec<PendingStep>,
-    /// Unfinished notifications that a resource has reached its desired state (settled). Each entry
-    /// records how far a resource has got through its dependents. Later log entries continue with
-    /// the last entry first.
+    /// Resources that have reached their desired state but have not notified all their dependents
+    /// yet. Each cursor records where to resume. Processed last in, first out.
     pub settling: Vec<SettleCursor>,
-    /// Unfinished notifications that a resource is no longer up to date (settled). Each entry
-    /// records how far a resource has got through its dependents. Later log entries continue with
-    /// the last entry first.
+    /// Resources that have left their desired state but have not notified all their dependents yet.
+    /// Each cursor records where to resume. Processed last in, first out.
     pub unsettling: Vec<UnsettleCursor>,
     /// Creation time, in milliseconds since the Unix epoch.
     pub created_wall_ms: u64,
@@ -94,8 +92,8 @@ pub struct Snapshot {
     pub revision: Revision,
     /// Creation time, in milliseconds since the Unix epoch.
     pub wall_ms: u64,
-    /// Whether copies of the stack's volumes and servers belong to the snapshot. The copies are the
-    /// resources of a separate stack.
+    /// Whether the snapshot includes copies of the stack's volumes and servers. A separate stack
+    /// manages those copies.
     pub has_data: bool,
 }
 
@@ -144,8 +142,8 @@ impl StackRow {
         }
     }
 
-    /// Returns the stack's deadline in milliseconds of state time, or `None` if no timeout is
-    /// running.
+    /// Returns the stack's deadline in milliseconds on the state machine's clock, or `None` if no
+    /// timeout is running.
     pub(crate) fn times_out_ms(&self) -> Option<u64> {
         match self.deadline {
             Some(Deadline::At(at_ms)) => Some(at_ms),
@@ -189,8 +187,8 @@ pub struct UnsettleCursor {
     pub resource: ResourceId,
     /// Dependents up to and including this id have been notified.
     pub after: ResourceId,
-    /// The last dependent to notify. Dependents with higher ids were never told that the resource
-    /// had settled, so they need no correction.
+    /// The last dependent to notify. Dependents with higher ids already consider the resource
+    /// unsettled.
     pub through: ResourceId,
 }
 

@@ -16,8 +16,8 @@ use crate::state::State;
 /// The minimum number of missing objects of one provider that counts as a mass disappearance. Such
 /// a loss more likely indicates wrong credentials or a faulty service than real deletions.
 const MIN_MASS_VANISH: u64 = 5;
-/// Raises the mass disappearance threshold for large stacks, which lose objects routinely. The
-/// threshold is at least the stack's resource count divided by this number.
+/// Objects count as vanishing en masse only if at least one in this many of the stack's resources
+/// is missing. In a large stack, a few missing objects are normal.
 const MASS_VANISH_DIVISOR: u64 = 1_000;
 /// Missing objects are counted over a time window to detect a mass disappearance. This is the
 /// minimum length of that window, in milliseconds. The window is longer if a drift check of all
@@ -25,13 +25,12 @@ const MASS_VANISH_DIVISOR: u64 = 1_000;
 const MIN_VANISH_WINDOW_MS: u64 = 60_000;
 /// Number of consecutive repairs after which recurring drift is reported instead of repaired.
 const MAX_REPAIRS: u32 = 3;
-/// Tolerance for detecting recurring drift, in milliseconds. Drift is recurring if the first check
-/// after a repair finds it again. The result of that check may reach the log this much later than
-/// scheduled.
+/// How late a drift check's result may arrive and still count as the first check after a repair, in
+/// milliseconds. Drift that this first check finds is considered recurring.
 const CHECK_SLACK_MS: u64 = 10_000;
 
-/// Returns the provider part of a type name, such as `OS` or `aws`. Each built-in type has its own
-/// provider.
+/// Returns the provider part of a type name, such as `OS` or `aws`. Returns the whole name for an
+/// `Anneal::` type, because each of those has its own provider.
 fn provider_of(type_name: &str) -> &str {
     match type_name.starts_with("Anneal::") {
         true => type_name,
@@ -56,8 +55,8 @@ impl ApplyContext<'_> {
     /// Counts an object that a drift check has found missing. If too many objects go missing at
     /// once, recreating them needs approval.
     ///
-    /// The caller counts all observations of a log entry before applying any. So if the entry
-    /// crosses the threshold, even its first objects need approval.
+    /// The caller counts a whole batch of observations before applying any. If the batch crosses
+    /// the threshold, all of its missing objects therefore need approval.
     pub(crate) fn count_vanished(&mut self, item: &ObserveItem) {
         let id = item.instance;
         if !self.state.has(Feature::ConsentRequired)
@@ -83,9 +82,9 @@ impl ApplyContext<'_> {
             }),
             Some(entry) => {
                 entry.count = entry.count.saturating_add(1);
-                // Past the threshold, each further missing object restarts the counting period. The
-                // count therefore stays high, and recreating objects keeps needing approval, until
-                // objects stop vanishing.
+                // Once the threshold is reached, each missing object postpones the counter's
+                // expiry. Recreating objects thus needs approval for as long as objects keep
+                // vanishing.
                 if u64::from(entry.count) >= threshold {
                     entry.since_ms = now_ms;
                 }

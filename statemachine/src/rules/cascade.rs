@@ -2,8 +2,8 @@
 //! created.
 //!
 //! A dependent that cannot be updated in place must be replaced too. Such dependents are deleted
-//! first, transitively, and recreated after the replacement. If they were deleted later, the object
-//! that their deletion acts on would already be gone.
+//! first, transitively, and recreated after the replacement. The order matters because deleting a
+//! dependent may require the old object to still exist.
 
 use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
@@ -29,8 +29,8 @@ pub(crate) fn cascade_source(state: &State, id: InstanceId) -> Option<ResourceId
     let owner_of = |required: InstanceId| state.instance(required).row.resource;
     let required = row.requires.iter().copied();
     let mut required = required.filter(|required| early_deletes.contains(required));
-    // Once a delete has begun, the object normally counts as unusable. The first delete attempt is
-    // an exception, because the engine may still decline it without touching the object.
+    // A delete attempt may leave the object unusable. Do not assume so while the first attempt is
+    // still assigned, because the engine may not have called the provider yet.
     let is_first = row.in_flight().is_some_and(|flight| flight.first_delete);
     let is_broken = row.tainted || (row.delete_begun && !is_first);
     let is_obsolete = !row.is_current() || owner.definition().is_none() || is_broken;
@@ -68,8 +68,8 @@ fn requires_replacement(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
     let type_name = |digest| &state.catalogue.definition(digest).type_name;
-    // Use the traits of the desired definition if possible, since the type may have gained support
-    // for in-place updates after the object was created.
+    // Prefer the resource's `replace_only` flag to the instance's older copy. The type may have
+    // gained support for in-place updates since the object was created.
     let same_type = |digest: &_| type_name(*digest) == type_name(row.definition);
     match resource.definition().filter(same_type) {
         _ if row.cascade_replace => true,
@@ -79,8 +79,8 @@ fn requires_replacement(state: &State, id: InstanceId) -> bool {
 }
 
 /// Returns whether the resource must not be deleted along with a replaced dependency. This is the
-/// case if replacing the resource is forbidden, or if it waits at a hook or has a pending
-/// `pre-update` hook.
+/// case if replacing the resource is forbidden, if it is paused at a hook, or if it has yet to pass
+/// its `pre-update` hook.
 fn is_exempt_from_cascade(state: &State, id: ResourceId) -> bool {
     let hooks = state.resource(id).row.hooks.as_deref();
     is_irreplaceable(state, id)
@@ -111,10 +111,10 @@ fn is_up_to_date(state: &State, id: InstanceId) -> bool {
     state.resource(row.resource).unsettled == 0 && has_desired_fingerprint(state, id)
 }
 
-/// Finds the replacements that may have set `cascade_replace` on `dependents`.
+/// Returns the direct and indirect dependencies of `dependents` that are being replaced. Any of
+/// them may be the reason why a dependent has `cascade_replace` set.
 ///
-/// Returns their direct and indirect dependencies that are being replaced. Replacements that can no
-/// longer be undone are omitted.
+/// Omits replacements that can no longer be undone.
 fn replaced_dependencies(state: &State, dependents: BTreeSet<InstanceId>) -> BTreeSet<InstanceId> {
     let (mut pending, mut seen) = (Vec::from_iter(dependents.iter().copied()), dependents);
     let mut replaced = BTreeSet::new();
@@ -155,8 +155,8 @@ impl ApplyContext<'_> {
     /// Called when the replacement of `id` is cancelled. Clears `cascade_replace` on the instance
     /// and on its direct and indirect dependents.
     ///
-    /// Other replacements may have relied on the same flags. Returns the instances of those
-    /// replacements, so that the caller can cancel them too.
+    /// Returns the other instances whose replacements may need the same dependents to be deleted.
+    /// The caller must cancel those replacements too.
     pub(crate) fn cancel_cascade(&mut self, id: InstanceId) -> BTreeSet<InstanceId> {
         self.set_cascade_replace(id, false);
         let spared = self.flag_dependents(id, false, |state, dependent| {
@@ -189,11 +189,11 @@ impl ApplyContext<'_> {
         found
     }
 
-    /// Updates the bookkeeping for replacements that delete the old object first. Such a
-    /// replacement may have to delete the object's dependents even earlier.
+    /// Recomputes the instance's role in delete-first replacements.
     ///
-    /// Sets `cascade_delete` if this instance is such a dependent. Lists the instance in
-    /// `early_deletes` if the instance is itself deleted ahead of its replacement.
+    /// Sets `cascade_delete` if the instance must be deleted because a dependency is being
+    /// replaced. Adds the instance to `early_deletes` if it is deleted before its own replacement
+    /// is created.
     pub(crate) fn update_cascade(&mut self, id: InstanceId) {
         let cascades = cascade_source(self.state, id).is_some()
             || (is_deleted_first(self.state, id)
@@ -225,8 +225,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns whether the resource might have to be deleted as part of a cascade. This is possible
-    /// if one of its dependencies is deleted ahead of that dependency's replacement.
+    /// Returns whether the resource has a dependency that is being deleted and then recreated. If
+    /// so, the resource may have to be deleted too.
     pub(crate) fn may_cascade_delete(&self, id: ResourceId) -> bool {
         let resource = self.state.resource(id);
         let early_deletes = &self.state.stack(resource.row.stack).early_deletes;

@@ -3,10 +3,11 @@
 //!
 //! Every change has an *origin*: a user's submission, an applied plan, or an automatic change such
 //! as a drift repair. The origin is recorded on each directly affected resource. If an action then
-//! changes an instance's attribute values, the instance stores the origin, and dependents that
-//! reference the instance inherit it.
+//! changes an instance's attribute values, dependents that reference those values inherit the
+//! origin.
 //!
-//! Consent therefore spreads only where values actually changed, without a traversal of the graph.
+//! The user's permission to destroy objects (*consent*) thus extends only to resources that the
+//! change really affects. No graph traversal is needed.
 
 use crate::command::{ConsentScope, Policy};
 use crate::context::ApplyContext;
@@ -21,10 +22,8 @@ pub(crate) fn stack_consent(state: &State, id: ResourceId) -> &StackConsent {
     &state.stack(state.resource(id).row.stack).row.consent
 }
 
-/// Returns the dependencies of resource `id` whose attributes changed after log index `since`.
-///
-/// A dependency counts only if its latest change has the given `origin`, and if the resource
-/// references its values.
+/// Returns the dependencies of resource `id` whose attributes were last changed by `origin`, after
+/// log index `since`. Omits dependencies whose values the resource does not use.
 fn changed_inputs(
     state: &State,
     id: ResourceId,
@@ -32,8 +31,8 @@ fn changed_inputs(
     since: u64,
 ) -> impl Iterator<Item = ResourceId> {
     let resource = state.resource(id);
-    // Collect the resources whose values the old or the new definition uses. This excludes
-    // dependencies that appear only in `depends_on`, even during a replacement.
+    // Collect the resources whose values the old or the new definition uses, which excludes plain
+    // `depends_on` entries. During a replacement, the old definition may be on a deposed instance.
     let inputs = LazyCell::new(move || {
         let replaced = resource.deposed().filter(|_| resource.current.is_none());
         let instances = resource.current.into_iter().chain(replaced);
@@ -50,10 +49,9 @@ fn changed_inputs(
     })
 }
 
-/// Returns whether a user's submission changed the resource, or a value that it references, after
-/// log index `since`.
+/// Returns whether a user's submission changed the resource or its inputs after log index `since`.
 ///
-/// A submission stops counting once the stack has converged or a later plan has been applied.
+/// Ignores submissions from before the stack last converged or last applied a plan.
 fn is_submitted(state: &State, id: ResourceId, since: u64) -> bool {
     let stack = stack_consent(state, id);
     let since = since
@@ -80,8 +78,7 @@ pub(crate) fn has_automatic_change(state: &State, id: ResourceId) -> bool {
 /// Returns the resource that caused a pending automatic change of `id`, such as a drift repair.
 /// Returns `None` if no such change is pending.
 ///
-/// The result is a dependency if `id` references values that changed automatically. Otherwise the
-/// result is `id` itself.
+/// The cause is either a dependency whose values changed or, failing that, `id` itself.
 pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
     let applied_through = state.resource(id).row.automatic.applied_through;
     let since = applied_through.max(stack_consent(state, id).converged_at);
@@ -89,18 +86,18 @@ pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<Resourc
     dependency.or_else(|| has_automatic_change(state, id).then_some(id))
 }
 
-/// Returns whether the resource's pending change comes from a user's submission or is automatic,
-/// like a drift repair. Returns `None` if neither applies. A replacement then needs an explicit
-/// approval.
+/// Returns the origin of the resource's pending change: `Submission` for a user's edit, `Automatic`
+/// for a change such as a drift repair, and otherwise `None`. With `None`, a replacement needs
+/// explicit approval.
 ///
-/// If both apply, the result is `Automatic`. The automatic change could be the reason for a
-/// replacement, and the user has not agreed to that.
+/// `Automatic` takes precedence, so that a user's edit does not permit a replacement that drift
+/// caused.
 pub(crate) fn pending_origin(state: &State, id: ResourceId) -> Option<Origin> {
     if automatic_trigger(state, id).is_some() {
         return Some(Origin::Automatic);
     }
-    // Earlier releases did not record where a change came from, and left `converged_at` and
-    // `planned_at` at 0. Treat a change that such a release started as a user's submission.
+    // If both indexes are 0, the change was started by an earlier release that did not record
+    // origins. Treat the change as a user's submission.
     let stack = stack_consent(state, id);
     let is_untracked = stack.converged_at == 0 && stack.planned_at == 0;
     (is_untracked || is_submitted(state, id, 0)).then_some(Origin::Submission)
@@ -119,26 +116,26 @@ impl ApplyContext<'_> {
             && stack.row.consent.converged_at == 0
             && is_at_rest
         {
-            // Consent recorded at or before `converged_at` has expired. Use the previous log index,
-            // so that the consent given in this entry stays valid.
+            // Subtract 1, because `converged_at = self.index` would immediately expire any consent
+            // that the current command gives.
             self.edit_stack(id).consent.converged_at = self.index - 1;
         }
     }
 
-    /// Called when a stack converges. All requested changes are then done, so earlier submissions
-    /// and unused approvals expire. Otherwise they could permit an unrelated deletion or
-    /// replacement later.
+    /// Revokes all earlier permission to delete or replace the stack's objects. Called when the
+    /// stack converges, so that an old submission or unused approval cannot permit an unrelated
+    /// change later.
     pub(crate) fn expire_consent(&mut self, id: StackId) {
         if self.state.has(Feature::ConsentRequired) {
             self.edit_stack(id).consent.converged_at = self.index;
         }
     }
 
-    /// Records whether a user or an automatic process is changing the resource.
+    /// Records the origin of a change to the resource.
     ///
-    /// Both can apply at once, so they are stored in separate fields. If a user's edit overwrote
-    /// the record of a pending drift repair, the edit would count as approving that repair, even a
-    /// destructive repair.
+    /// Automatic changes are stored separately from user changes, because both can be pending at
+    /// once. A user's edit must not overwrite a pending drift repair, which would make a
+    /// destructive repair look approved.
     pub(crate) fn set_cause(&mut self, id: ResourceId, origin: Origin) {
         if !self.state.has(Feature::ConsentRequired) {
             return;
@@ -156,8 +153,8 @@ impl ApplyContext<'_> {
     }
 
     /// Records that the resource is changing because of drift or new external data. No user
-    /// requested this change, so submitting a template does not approve any deletion or replacement
-    /// that it causes.
+    /// requested this change, so submitting a template does not approve any resulting deletion or
+    /// replacement.
     pub(crate) fn record_drift(&mut self, id: ResourceId) {
         if self.state.has(Feature::ConsentRequired) {
             self.set_cause(id, Origin::Automatic);
@@ -166,11 +163,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Called when an update discovers drift that no drift check had reported.
+    /// Treats the resource's pending change as a drift repair. Called when an update discovers
+    /// drift that no drift check had reported.
     ///
-    /// The drift may force a replacement that the user did not request. The resource's change is
-    /// therefore reclassified as automatic, so that the user's submission does not approve that
-    /// replacement.
+    /// The drift may force a replacement, and the user's submission must not count as approval for
+    /// that.
     pub(crate) fn attribute_to_drift(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         if pending_origin(self.state, owner) == Some(Origin::Submission) {
@@ -178,11 +175,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Attributes a replacement to the user's edit instead of to drift.
+    /// Lets a user's edit approve a replacement even though the resource has also drifted.
     ///
-    /// Called when the provider reports that the edited `definition` alone requires the
-    /// replacement. Pending drift would make the replacement wait for approval, so the drift is
-    /// marked as handled. Applies only if a user submitted the edit.
+    /// Called when the provider reports that the edited `definition` would require the replacement
+    /// anyway. Marks the drift as handled, so that no separate approval is needed.
     pub(crate) fn attribute_to_submission(&mut self, id: InstanceId, definition: Digest) {
         let owner = self.state.instance(id).row.resource;
         let resource = self.state.resource(owner);
@@ -199,9 +195,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Records whether a submission, a plan or the cluster itself is changing or removing a
-    /// resource. Called for each resource that a revision affects. `scope` is the kind of consent
-    /// that came with the revision.
+    /// Records why a revision changes or removes the resource, based on the revision's `scope`.
+    /// Called for each affected resource.
     pub(crate) fn record_revision_cause(&mut self, id: ResourceId, scope: ConsentScope) {
         let resource = self.state.resource_mut(id);
         resource.row.cause = None;
@@ -214,9 +209,9 @@ impl ApplyContext<'_> {
         self.set_cause(id, origin);
     }
 
-    /// Records whether a user's submission or an automatic change altered the instance's attribute
-    /// values. If the new values force a dependent to be replaced, this record decides whether that
-    /// needs approval.
+    /// Records why the instance's attribute values changed, such as a user's edit or a drift
+    /// repair. Dependents inherit this cause, which determines whether replacing them needs
+    /// approval.
     pub(crate) fn record_output_change(&mut self, id: InstanceId) {
         if self.state.has(Feature::ConsentRequired) {
             let origin = pending_origin(self.state, self.state.instance(id).row.resource);
@@ -228,8 +223,8 @@ impl ApplyContext<'_> {
     /// Marks the resource's automatic changes, such as drift repairs, as finished up to log index
     /// `through`.
     ///
-    /// This affects consent. A user's submission can approve a replacement only if no automatic
-    /// change is pending.
+    /// While such a change is unfinished, a user's submission does not count as approval to replace
+    /// the object.
     pub(crate) fn finish_automatic_changes(&mut self, id: ResourceId, through: u64) {
         let started_at = self.state.resource(id).row.automatic.started_at;
         if !self.loading && (started_at != 0 || automatic_trigger(self.state, id).is_some()) {

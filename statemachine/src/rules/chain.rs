@@ -1,16 +1,18 @@
-//! Lets the updates along a dependency chain run as one chunk.
+//! Batches the updates along a dependency chain, so that one engine runs them in order.
 //!
-//! A *follower* is an update that is assigned before its dependencies have settled. Only the plain
-//! case is handled here. In any other case the follower is withdrawn, and the ordinary rules assign
-//! the update again once its dependencies have settled.
+//! If B depends on A, B's update can be assigned together with A's, before A has finished. B's
+//! update is then called a *follower*. Only simple in-place updates can be followers. Any other
+//! update is withdrawn from the batch, and assigned again once its dependencies are up to date.
 //!
-//! - No update in a chain changes the dependencies of its instance, so no cycle can form.
-//! - A follower with an external object has a new definition, so its update is certainly needed.
-//!   The target fingerprint assumes that the referenced values stay the same, and the engine
-//!   declines otherwise. A probe therefore knows exactly what a lost call was applying.
-//! - A follower without an external object may use new values, and has no target fingerprint. The
-//!   engine declines if nothing has changed. The result can be discarded at no cost.
-//! - A follower never starts a replacement, so consent is decided with settled inputs.
+//! These restrictions make batching safe:
+//!
+//! - A batched update never changes an instance's dependencies, so no cycle can form.
+//! - A follower that changes an external object must have an edited definition, so the update is
+//!   certainly needed. Its inputs are fixed at assignment, and the engine declines the update if
+//!   they change. After a crash, a probe thus knows exactly which values to expect.
+//! - A follower that exists only in Anneal's state may use new inputs, because its result is safe
+//!   to discard. It has no target fingerprint. The engine declines the update if nothing changed.
+//! - A follower never starts a replacement, so approval is always decided with final inputs.
 
 use crate::command::{ActionResult, Reference};
 use crate::context::ApplyContext;
@@ -23,16 +25,15 @@ use crate::rules::order::apply_order_wait;
 use crate::rules::settle::dependency_instances;
 use crate::state::State;
 
-/// Determines when a *follower* runs. A follower is an update that is batched behind the update of
-/// one of its dependencies. That earlier update may change the follower's inputs.
+/// How a batched update handles changes to its inputs. A *follower* is an update that runs after a
+/// dependency's update in the same batch, so its inputs may change after it is assigned.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Follower {
-    /// The resource's definition has changed, and the update assumes that the referenced values
-    /// stay the same. If an earlier update in the batch changes them, the engine declines this
-    /// update.
+    /// Run the update only if its inputs are still the same as at assignment. Otherwise, the engine
+    /// declines the update. Used for a resource whose definition has changed.
     FixedInputs,
-    /// The update runs with whatever values the earlier updates in the batch produce. Used if the
-    /// definition has changed and the type has no external object.
+    /// Run the update with the latest inputs. Used for an edited resource that exists only in
+    /// Anneal's state, so the result is safe to discard.
     AnyInputs,
     /// The resource's definition is unchanged. The update is needed only if an earlier update in
     /// the same batch changes a value that the resource references.
@@ -98,8 +99,8 @@ pub(crate) fn pending_references(
         .filter(|it| (names.get(&it.resource)).is_some_and(|id| !state.resource(*id).settled))
 }
 
-/// Checks whether one engine may run the update of `id` in the same batch as the updates in
-/// `chain`, after them.
+/// Checks whether the update of `id` can be appended to `chain`, a batch of updates that one engine
+/// runs in order.
 ///
 /// Dependencies outside `chain` must already be up to date. The caller checks that with
 /// `apply_readiness`.
@@ -119,8 +120,8 @@ pub(crate) fn check_follower(
     match (is_edited, takes_new_values) {
         (true, false) => Ok(Follower::FixedInputs),
         (true, true) => Ok(Follower::AnyInputs),
-        // A plan can skip an instance, which then must not be updated when its inputs change. So
-        // batch this kind of update only if the stack has no applied plan.
+        // A `Conditional` update runs whenever its inputs change. That is unsafe if the stack has
+        // an applied plan, because the plan may have excluded this instance from updates.
         (false, true) if stack_consent(state, id).plan.is_none() => Ok(Follower::Conditional),
         (false, _) => Err(ChunkRejection::NotACreate),
     }
@@ -130,8 +131,7 @@ pub(crate) fn check_follower(
 /// not start.
 ///
 /// The update is outdated if the stack has received a new plan or has drifted since the assignment.
-/// The same applies if the instance has changed, or if a dependency has changed while its own
-/// action is running.
+/// A change to the instance, or to any dependency with an unfinished action, has the same effect.
 pub(crate) fn is_outdated_follower(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let Some(flight) = row.in_flight().filter(|it| it.is_update_follower()) else {
@@ -150,10 +150,11 @@ pub(crate) fn is_outdated_follower(state: &State, id: InstanceId) -> bool {
         || row.requires.iter().any(is_outdated)
 }
 
-/// Returns whether to discard `result` and cancel the assignment, so that the update can be
-/// assigned again later.
+/// Returns whether to discard the `result` of a batched update, so that the update is assigned
+/// again later.
 ///
-/// Applies only to a follower: an update that was batched behind the updates of its dependencies.
+/// This happens if the update was declined, needs a replacement, or may have used inputs that are
+/// not final. Never applies to the first update of a batch.
 pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionResult) -> bool {
     let row = &state.instance(id).row;
     if !(row.assignment.as_ref()).is_some_and(|it| it.is_update_follower()) {
@@ -161,9 +162,9 @@ pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionR
     }
     match result {
         ActionResult::Declined { .. } | ActionResult::NeedsReplace { .. } => true,
-        // The update may have used new values from a dependency that has not settled yet. Discard
-        // the result in that case. The update inherits its consent from the dependency's change, so
-        // that change must be recorded first.
+        // Discard a result that may be based on new values from an unfinished dependency. The
+        // dependency's change must be recorded first, because this update inherits its origin (user
+        // edit or automatic change).
         ActionResult::Done(_) => {
             state.resource(row.resource).unsettled > 0
                 && (row.effect.as_ref()).is_some_and(|it| it.target_fingerprint.is_none())
@@ -173,11 +174,10 @@ pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionR
 }
 
 impl ApplyContext<'_> {
-    /// Cancels the assignment of an update that was batched behind its dependencies and had no
-    /// effect.
+    /// Cancels the assignment of a batched update. The update must have had no effect.
     ///
-    /// If still needed, the update is assigned again once those dependencies are up to date. This
-    /// is routine, so no event is emitted.
+    /// If still needed, the update is assigned again once its dependencies are up to date. This is
+    /// routine, so no event is emitted.
     pub(crate) fn withdraw_follower(&mut self, id: InstanceId) {
         self.edit(id, |row| {
             row.assignment = None;

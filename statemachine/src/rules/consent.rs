@@ -1,14 +1,15 @@
 //! Decides whether a stateful object may be deleted or replaced.
 //!
-//! Consent has two sources. An operator or a plan can *approve* a specific instance. Or the origin
-//! of the change implies consent, as when a user submits a template (see [`cause`](super::cause)).
+//! Destroying such an object needs *consent*. Either an operator or a plan approves the specific
+//! instance, or consent is implied, as when a user submits a template (see
+//! [`cause`](super::cause)).
 //!
 //! A replacement is checked when it starts, so the old (deposed) instance may always be deleted.
 //!
-//! Other deletions may get their consent from another resource, such as a dependency that is being
-//! replaced. That consent is copied to the instance's row when its resource is evaluated. The copy
-//! is called an *admission*. As a result, [`may_delete`] never reads other resources, and a change
-//! elsewhere cannot invalidate the lists of ready work.
+//! Whether a deletion is allowed can depend on another resource, such as a dependency that is being
+//! replaced. That decision is cached in the instance's `deletion_admitted` flag when its resource
+//! is evaluated. [`may_delete`] therefore never reads other resources, and a change to them cannot
+//! silently invalidate a queued deletion.
 
 use crate::command::{Approval, Consent, DeletionPolicy};
 use crate::context::ApplyContext;
@@ -32,9 +33,9 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
     if let Some(stateful) = resource.policy().and_then(|policy| policy.stateful) {
         return stateful;
     }
-    // Earlier releases did not store the `stateless` trait, so their instances all look stateful.
-    // The next submission updates the resource's traits, but not the instance's. Trust the
-    // resource's traits if the type is unchanged.
+    // Instances from earlier releases lack the `stateless` flag, so they all look stateful. The
+    // next submission sets the flag only on the resource. Use the resource's flag if the type is
+    // unchanged.
     let type_name = |digest| &state.catalogue.definition(digest).type_name;
     let is_same_type = |desired| type_name(desired) == type_name(row.definition);
     let is_declared_stateless =
@@ -45,8 +46,8 @@ pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
 /// Returns whether a change from `origin` may delete or replace the objects of resource `id`
 /// without a separate approval.
 ///
-/// A template that a user submits may always do so. An automatic change may do so only with
-/// `allow_destructive_repair`. A plan never may, because it approves each instance explicitly.
+/// Always `true` for a user's submission. An automatic change needs `allow_destructive_repair`.
+/// Always `false` for a plan, which must list each instance to destroy.
 fn origin_permits(state: &State, id: ResourceId, origin: Option<Origin>) -> bool {
     let resource = state.resource(id);
     let stack = &state.stack(resource.row.stack).row;
@@ -74,15 +75,14 @@ fn is_exempt(state: &State, id: InstanceId) -> bool {
 fn is_approved(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let (stack, approved_at) = (stack_consent(state, row.resource), row.consent.approved_at);
-    // An approval normally expires once the resource has been updated successfully. Removed
-    // resources are exempt. For example, a plan may approve deleting a group member. That member
-    // may first be updated in place, and be removed only when the group's new size is known.
+    // A successful update normally makes an approval expire, but not for a resource that is then
+    // removed. When a plan shrinks a group, a member may be updated before the new size is known.
+    // The approval to delete that member must survive the update.
     let resource = state.resource(row.resource);
     let is_removed = resource.definition().is_none();
     let is_used_up = approved_at <= resource.row.automatic.applied_through;
     // An approval must not cover drift that was found later. The state does not record which drift
-    // caused this change, so conservatively compare the approval with the latest drift anywhere in
-    // the stack.
+    // caused this change, so require the approval to be no older than the stack's latest drift.
     let is_overtaken =
         || approved_at < stack.drifted_at && automatic_trigger(state, row.resource).is_some();
     let is_live = approved_at > stack.converged_at && approved_at >= stack.planned_at;
@@ -103,19 +103,16 @@ pub(crate) fn may_delete(state: &State, id: InstanceId) -> bool {
     state.instance(id).row.consent.deletion_admitted || !needs_admission(state, id)
 }
 
-/// Returns whether deleting an obsolete instance needs separately recorded consent, the
-/// `deletion_admitted` flag.
+/// Returns whether the instance can be deleted only if its `deletion_admitted` flag is set.
 ///
-/// Many deletions are evidently allowed and need no flag. Examples are a resource that a user
-/// removed, and a stateless object.
+/// The flag is not needed if, for example, the object is stateless or a user removed the resource.
 fn needs_admission(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let resource = state.resource(row.resource);
     let stack = stack_consent(state, row.resource);
     let is_live = |cause: Cause| cause.index() > stack.converged_at;
     let is_removed = resource.definition().is_none() && resource.row.cause.is_some_and(is_live);
-    // Earlier releases did not record consent. If such a release began the change that causes this
-    // deletion, allow the deletion without it.
+    // Allow deletions that are left over from an earlier release, which did not record consent.
     let is_untracked = stack.converged_at == 0
         && resource.row.automatic.started_at == 0
         && (stack.planned_at == 0 || resource.definition().is_none());
@@ -128,17 +125,14 @@ fn needs_admission(state: &State, id: InstanceId) -> bool {
         && !is_exempt(state, id)
 }
 
-/// Returns whether a submission, a plan or an automatic change is causing the deletion of a current
-/// instance.
-///
-/// An instance that is deleted because a dependency is being replaced inherits the origin of that
-/// dependency's change.
+/// Returns the origin of the change that deletes a current instance. If the instance is deleted
+/// because a dependency is being replaced, returns the origin of that replacement.
 fn deletion_origin(state: &State, id: InstanceId) -> Option<Origin> {
     let row = &state.instance(id).row;
     match state.resource(row.resource).definition() {
         Some(_) if !row.tainted => pending_origin(state, cascade_source(state, id)?),
-        // The resource was removed, or its create failed. If a user caused either, the deletion
-        // needs no further consent and the origin is irrelevant. Only the automatic case remains.
+        // The resource was removed, or its create failed. Assume an automatic change: if a user had
+        // caused the deletion, it would be allowed without checking the origin.
         _ => Some(Origin::Automatic),
     }
 }
@@ -149,8 +143,8 @@ impl ApplyContext<'_> {
         self.state.has(Feature::ConsentRequired) && !is_exempt(self.state, id)
     }
 
-    /// Recomputes `deletion_admitted`, which records consent to a deletion that no user requested
-    /// directly. This applies if the cluster removed the resource automatically, or if a dependency
+    /// Recomputes `deletion_admitted`, which records whether an indirect deletion is allowed. A
+    /// deletion is indirect if the cluster removed the resource automatically, or if a dependency
     /// is being replaced.
     ///
     /// The flag is cleared once the instance is no longer due for deletion, so that it cannot
@@ -177,11 +171,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Passes consent along a cascading delete.
+    /// Propagates the origin of a change (a submission or an automatic change) along a cascading
+    /// delete.
     ///
-    /// Instance `id` is being deleted because a dependency is replaced. This method copies that
-    /// replacement's origin (a submission or an automatic change) to the instance's resource. The
-    /// instance's own dependents then inherit the origin in turn.
+    /// Instance `id` is being deleted because a dependency is replaced. Copying that replacement's
+    /// origin to the instance's resource lets further dependents inherit the origin too.
     fn inherit_cascade_origin(&mut self, id: InstanceId) {
         let owner = self.state.instance(id).row.resource;
         let Some(origin) = deletion_origin(self.state, id) else {

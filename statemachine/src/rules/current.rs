@@ -38,11 +38,8 @@ impl ApplyContext<'_> {
         self.state.instance(current).row.drift.is_some() && self.repair_reported_drift(current)
     }
 
-    /// Removes one useless instance of the resource from the state, and returns `true` if it found
-    /// one.
-    ///
-    /// An instance is useless if it has no object, and is either obsolete or unsuitable for the
-    /// next create.
+    /// Removes one instance of the resource that has no object and will not be reused (see
+    /// `is_unusable`). Returns `true` if an instance was removed.
     fn forget_absent(&mut self, id: ResourceId) -> bool {
         let leftover = self.state.instances_of(id).find(|instance| {
             self.state.instance(*instance).row.is_absent()
@@ -66,8 +63,8 @@ impl ApplyContext<'_> {
         // Restoring the old object destroys the current object, which needs consent. Without
         // consent, keep the current object and let the provider try an update.
         //
-        // Also keep the current object while the state is being loaded, even if consent exists by
-        // now. Loading must not change any rows.
+        // Always keep the current object while the state is being loaded, because loading must not
+        // change any rows.
         let is_kept = |current| {
             !self.state.instance(current).row.is_absent()
                 && (self.loading || !may_replace(self.state, current))
@@ -78,12 +75,12 @@ impl ApplyContext<'_> {
         let mut pending = BTreeSet::from([deposed]);
         while let Some(deposed) = pending.pop_first() {
             self.restore_instance(deposed);
-            // Dependents may have been flagged with `cascade_replace` for the replacement just
-            // cancelled. Clear the flags, or those dependents would be deleted needlessly.
+            // The cancelled replacement no longer needs its dependents to be deleted, so clear
+            // their `cascade_replace` flags.
             //
-            // However, another replacement may rely on the same flag, and would then delete an
-            // object that is still in use. The flag does not record who set it, so cancel those
-            // replacements too. Their providers will plan them again.
+            // A flag may be shared with another replacement, and does not record which replacement
+            // set it. Cancel those other replacements too, so that they do not delete an object
+            // that is still in use. Their providers will plan them again.
             pending.extend(self.cancel_cascade(deposed));
         }
         true
@@ -190,8 +187,8 @@ impl ApplyContext<'_> {
     /// Starts replacing the resource's current instance. The instance is marked as deposed
     /// (awaiting deletion), which causes a new instance to be created.
     ///
-    /// Set `may_share_name` if both objects may have the same name. Deleting the old object last
-    /// could then destroy the new object.
+    /// If `may_share_name` is set, the old object is deleted first by default. With a shared name,
+    /// deleting it last could destroy the new object.
     pub(crate) fn replace(&mut self, id: ResourceId, reason: Message, may_share_name: bool) {
         let resource = self.state.resource(id);
         let current = resource
@@ -209,8 +206,8 @@ impl ApplyContext<'_> {
         self.enqueue(id);
     }
 
-    /// Marks a current instance as replaced. This permits its deletion, so the caller must have
-    /// checked that the replacement has consent.
+    /// Marks a current instance as replaced. The instance can then be deleted without further
+    /// approval, so the caller must have checked that the replacement is allowed.
     pub(crate) fn depose(&mut self, id: InstanceId, before_successor: bool) {
         self.release_hold(id);
         let role = Role::Deposed {
@@ -245,11 +242,11 @@ pub(crate) fn is_type_change_restricted(state: &State, id: ResourceId) -> bool {
         && is_type_change_due(state, id)
 }
 
-/// Returns whether the next create needs a new instance, although this instance has no object.
+/// Returns whether an instance without an object must not be reused for the next create.
 ///
-/// An interrupted call may still report an object for this instance. That report must be
-/// interpreted with the original type and host. The instance therefore cannot be reused if either
-/// could change.
+/// An interrupted call may still report an object for this instance, and handling that report needs
+/// the original type and host. Reuse is unsafe if the next create could have a different type or
+/// host.
 fn is_unusable(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let definition = state.resource(row.resource).definition();

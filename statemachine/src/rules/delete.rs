@@ -20,8 +20,8 @@ use crate::state::displacement::name_claimant;
 
 /// Returns whether the instance's deletion may start.
 ///
-/// The deletion normally waits for the instance's dependents. `covered` identifies the dependents
-/// that need no wait, because the same engine deletes them earlier in the same batch.
+/// Dependents normally block the deletion. `covered` returns `true` for dependents to ignore
+/// because they are deleted earlier in the same batch.
 pub(crate) fn delete_readiness(
     state: &State,
     id: InstanceId,
@@ -113,9 +113,9 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
     let instance = state.instance(id);
     instance.cascade_delete
         || match state.resource(instance.row.resource).definition() {
-            // The resource is declared, so a first delete attempt that has not started will be
-            // declined, and the object will survive. Exclude that case, because returning `true`
-            // would detach the object's dependents.
+            // The resource is in the template, so an assigned delete may still be called off if the
+            // engine has not started it. The object would then survive. Return `false` in that
+            // case, so that the object stays linked to its dependents.
             Some(_) => {
                 instance.row.may_delete_before_create() && !instance.row.is_delete_revocable()
             }
@@ -123,12 +123,11 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
         }
 }
 
-/// An old object is about to be deleted ahead of its replacement. Returns whether that deletion
-/// must wait for the dependent instance `requirer`.
+/// Returns whether the dependent `requirer` delays the deletion in a delete-first replacement.
 ///
-/// The deletion waits if the dependent has a running action, is `Unknown`, or is about to be
-/// deleted. If the dependent is being deleted because of this replacement, the wait continues even
-/// if that deletion has failed or needs approval.
+/// A dependent does so if it has a running action, is `Unknown`, or is about to be deleted. A
+/// dependent with `cascade_delete` set blocks until it is gone, even if deleting it has failed or
+/// needs approval.
 fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
     let instance = state.instance(requirer);
     instance.cascade_delete
@@ -140,8 +139,8 @@ fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
 /// Returns an obsolete instance that can now be removed from the state with its object left in
 /// place.
 ///
-/// `deletion_policy: retain` does not protect partially created (tainted) or stray objects. Those
-/// were never in use, so they are deleted.
+/// Partially created (tainted) and orphaned objects are deleted even with `deletion_policy:
+/// retain`, because they were never in use.
 fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
     let row = &state.resource(id).row;
     if state.stack(row.stack).abandons(&row.name) {

@@ -10,8 +10,9 @@ use crate::state::State;
 
 /// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
 ///
-/// If the stack's last plan skipped the instance, drift is only reported. A repair would update the
-/// instance with the latest values of its dependencies, and no user has reviewed that change.
+/// If the instance was excluded from the stack's last plan, drift is only reported. A repair would
+/// update the instance with the latest values of its dependencies, and no user has reviewed that
+/// change.
 pub(crate) fn drift_policy(state: &State, id: InstanceId) -> DriftPolicy {
     let resource = state.resource(state.instance(id).row.resource);
     let plan = state.stack(resource.row.stack).row.consent.plan.as_ref();

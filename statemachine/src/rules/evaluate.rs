@@ -11,7 +11,8 @@ use crate::context::ApplyContext;
 use crate::id::{ResourceId, RetrySubject};
 
 impl ApplyContext<'_> {
-    /// Runs the rules until no work remains or the entry reaches its limit on notifications.
+    /// Evaluates the queued resources and propagates their changes to dependents. Stops when no
+    /// work remains, or when the budget for this log entry (`notifications_left`) is used up.
     pub(crate) fn apply_rules(&mut self) {
         loop {
             while self.unsettle_next() {}
@@ -58,8 +59,8 @@ impl ApplyContext<'_> {
             "what is not desired requires nothing"
         );
         self.clear_retry_state(RetrySubject::Resource(id));
-        // The resource may still have a progress record for notifying its dependents. No dependents
-        // remain, so this call only removes that record.
+        // Remove any leftover entry in `state.unsettling`. The resource has no dependents, so no
+        // notification is sent.
         self.flush_unsettle_notifications(id);
         let resource = self
             .state

@@ -14,15 +14,14 @@ use crate::row::{Action, RetryRow, RowKey, StackActionResult, StopReason};
 use crate::rules::Readiness;
 use crate::state::{RetryState, State};
 
-/// Delay before the first retry of a resource that is marked as failed, in milliseconds. The delay
-/// doubles with each further attempt, and starts long enough for a client that is watching the
-/// change to see the failure.
+/// Delay before the first retry of a resource that is marked as failed, in milliseconds. Gives a
+/// watching client time to see the failure. The delay doubles with each further attempt.
 const FAILED_BASE_MS: u64 = 30_000;
 
 /// Shortest interval between polls, in milliseconds. Every poll writes two log entries.
 const MIN_POLL_INTERVAL_MS: u64 = 100;
 
-/// A failed attempt to record in the retry state.
+/// The details of a failed attempt, used to update the retry state.
 pub(crate) struct FailedAttempt {
     pub(crate) class: ErrorClass,
     pub(crate) message: Message,
@@ -57,9 +56,8 @@ impl ApplyContext<'_> {
             .map_or(0, |retry_state| retry_state.attempts)
             .saturating_add(1);
         let settings = &self.state.cluster.settings;
-        // A deleted stack may be recreated without a name, just to clean up stray objects. Never
-        // mark work in such a stack as failed, because an operator could not name the stack to
-        // request a retry.
+        // Never give up on cleaning up the stray objects of an already deleted stack. Such a stack
+        // cannot be looked up by name, so an operator could not request a retry.
         let max_attempts = attempt_limit(settings, failure.class);
         let failed = (attempts >= max_attempts || failed_before) && self.stack_owns_name(subject);
         let mut wait_ms = back_off_ms(settings, attempts).max(failure.retry_after_ms.unwrap_or(0));
@@ -132,8 +130,8 @@ impl ApplyContext<'_> {
         self.set_retry_state(subject, row);
     }
 
-    /// Makes a resource wait for the deletion of `holder`, an obsolete instance that is using its
-    /// name. This does not count as a failed attempt.
+    /// Makes resource `id` wait until the obsolete instance `holder` is deleted, because both need
+    /// the same object name. This does not count as a failed attempt.
     pub(crate) fn wait_for_holder(&mut self, id: ResourceId, holder: InstanceId, message: Message) {
         let before = self.retry_state_of(RetrySubject::Resource(id));
         let row = RetryRow {
@@ -147,8 +145,8 @@ impl ApplyContext<'_> {
         self.set_retry_state(RetrySubject::Resource(id), row);
     }
 
-    /// Returns the action to name in the event for a failure of `subject`: create, update or
-    /// delete.
+    /// Returns the action that `subject` was attempting (create, update or delete), for use in the
+    /// failure event.
     fn attempted_action(&self, subject: RetrySubject) -> StackAction {
         let current = match subject {
             RetrySubject::Instance(id) if !self.state.wanted(id) => return StackAction::Delete,
@@ -315,8 +313,9 @@ fn back_off_ms(settings: &Settings, attempts: u32) -> u64 {
     doubled(settings.retry_base_ms, attempts.saturating_sub(1)).min(settings.retry_max_ms)
 }
 
-/// Returns the retry delay after the attempt limit is reached. `extra_attempts` counts the attempts
-/// beyond the limit.
+/// Returns the retry delay for an action that is marked as failed. Such an action has reached its
+/// attempt limit but is still retried slowly. `extra_attempts` counts the attempts beyond the
+/// limit.
 fn failed_back_off_ms(settings: &Settings, extra_attempts: u32) -> u64 {
     doubled(FAILED_BASE_MS, extra_attempts).min(settings.retry_max_ms.max(FAILED_BASE_MS))
 }

@@ -1,8 +1,8 @@
 //! Ensures that a resource still has an object after a replacement.
 //!
 //! If the create in a delete-first replacement fails, the resource falls back to its previous
-//! definition. After a create-first replacement, the new object is probed, because deleting the old
-//! object may have deleted the new object too.
+//! definition. After a create-first replacement, the new object is probed: if both objects had the
+//! same name, the delete may have removed the new object.
 
 use crate::context::ApplyContext;
 use crate::event::EventKind;
@@ -13,17 +13,17 @@ use crate::row::{ObservedState, Predecessor};
 use crate::state::State;
 
 impl ApplyContext<'_> {
-    /// Records the definition of an instance that was deleted before its replacement, so that it
-    /// can be recreated if the replacement fails.
+    /// Saves the old definition during a delete-first replacement. If creating the new object
+    /// fails, the old object can be recreated from that definition.
     pub(crate) fn record_predecessor(&mut self, id: InstanceId) {
         let instance = self.state.instance(id);
         let row = &instance.row;
         let (owner, definition, traits) = (row.resource, row.definition, row.traits);
         let resource = self.state.resource(owner);
         let desired = resource.definition();
-        // The instance may have been deleted only because a dependency is being replaced. If its
-        // definition is unchanged, falling back to the old definition would just repeat the failed
-        // create. So record a fallback only if the definition has changed.
+        // If the instance was deleted only because a dependency is being replaced, its old and new
+        // definitions may be equal. The old definition is then useless as a fallback, so save it
+        // only if it differs.
         let is_changed_by_cascade =
             instance.cascade_delete && !resource.settled && desired != Some(definition);
         // Some stacks, such as Terraform configurations, perform only the actions that their plan
@@ -50,9 +50,9 @@ impl ApplyContext<'_> {
             };
             self.set_predecessor(owner, Some(predecessor));
             if is_changed_by_cascade {
-                // The instance was deleted because a dependency is being replaced, so earlier
-                // failures involved the old dependency. Reset them. Otherwise the resource could
-                // fall back to its old definition without trying the new dependency.
+                // Reset the failure count, because those failures happened with the old dependency.
+                // The new definition must be tried with the new dependency before the resource
+                // reverts to its old definition.
                 self.clear_retry_state(RetrySubject::Resource(owner));
             }
         }
@@ -102,18 +102,17 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Makes a resource try its desired definition again, after a failed replacement made it fall
-    /// back to its previous definition.
+    /// Ends the fallback that followed a failed replacement, so that the resource tries its new
+    /// definition again.
     ///
-    /// `desired` is `false` if the resource is no longer declared. The previous definition is then
-    /// discarded.
+    /// Pass `desired = false` if the resource was removed from the template. The old definition is
+    /// then discarded.
     pub(crate) fn end_fallback(&mut self, id: ResourceId, desired: bool) {
         let Some(previous) = self.state.resource(id).row.predecessor.as_deref() else {
             return;
         };
-        // Keep the previous definition, so that the resource can fall back again if the next
-        // attempt fails. The definition is dropped once another definition has been applied
-        // successfully.
+        // Keep the old definition as a fallback, in case the next attempt fails too. A successful
+        // replacement discards it.
         let predecessor = desired.then(|| Predecessor {
             failure: None,
             fallback_after: None,
@@ -178,8 +177,8 @@ impl ApplyContext<'_> {
             return;
         };
         let row = &self.state.instance(current).row;
-        // No probe is needed if physical ids are names and the two ids differ, because the deletion
-        // cannot have hit the new object.
+        // If the old and the new object have different names, deleting the old object cannot have
+        // removed the new object, so no probe is needed.
         let is_distinct = row.traits.id_is_name && row.physical_id.as_ref() != deleted;
         if self.state.has(Feature::ProbeAfterReplacement)
             && self.state.wanted(current)
@@ -204,9 +203,8 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     let has_no_object = state
         .instances_of(id)
         .all(|instance| state.instance(instance).row.is_absent());
-    // Fall back even if the stack is stopped. Resuming the stack does not re-evaluate this
-    // resource, so the decision must be made now. Doing so is harmless, because a stopped stack
-    // starts no action.
+    // Switch to the previous definition even if the stack is stopped, because resuming the stack
+    // does not re-evaluate this resource. Switching is harmless: a stopped stack starts no action.
     let is_pending = retry_state.failed && previous.fallback_after.is_none() && has_no_object;
     is_pending.then(|| previous.clone())
 }
@@ -214,8 +212,8 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
 /// Checks that resource `id` still depends on every resource that its `previous` definition
 /// references.
 ///
-/// A resource waits only for its current dependencies. If one has been dropped, recreating the
-/// object from `previous` could start before that resource is ready.
+/// A resource waits only for its current dependencies. Without this check, the old object could be
+/// recreated before a former dependency is ready.
 fn references_are_dependencies(state: &State, id: ResourceId, previous: &Predecessor) -> bool {
     let mut missing = state.referenced_names(std::iter::once(previous.definition));
     for required in &state.resource(id).row.requires {

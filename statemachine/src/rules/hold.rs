@@ -53,9 +53,10 @@ impl ApplyContext<'_> {
             reason,
         });
         if self.state.instance(id).row.is_repair_held() {
-            // An instance stores only one pending approval. Storing this replacement would
-            // overwrite that of the drift repair, and the repair would then run unapproved. Drop
-            // the recorded drift to prevent that. The provider has just found the object anyway.
+            // The `hold` field is currently blocking a drift repair, and is about to be
+            // overwritten. Clear the recorded drift, so that the repair does not run without
+            // approval. The drift record is outdated anyway, because the provider has just found
+            // the object.
             self.edit_metadata(id, |row| row.drift = None);
             self.track_drift(id, false);
         }
@@ -64,8 +65,8 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Removes an instance's stored hold. The rules then attempt the action again, and hold the
-    /// action again if consent is still missing.
+    /// Clears the instance's "waiting for approval" state. The action is then reconsidered, and
+    /// waits again if it still needs approval.
     pub(crate) fn release_hold(&mut self, id: InstanceId) {
         let row = &self.state.instance(id).row;
         let (owner, Some(hold)) = (row.resource, row.consent.hold.as_deref()) else {
@@ -89,16 +90,16 @@ impl ApplyContext<'_> {
     /// Retries an action that is waiting for approval. Called when the operator retries the
     /// resource or resubmits the stack.
     ///
-    /// Does not apply to recreating objects after a mass disappearance. A routine submission does
-    /// not confirm that those objects are really gone.
+    /// Does nothing if the action waits because many objects went missing at once. A routine
+    /// submission does not confirm that those objects are really gone.
     pub(crate) fn retry_held(&mut self, id: InstanceId) {
         if self.is_retryable(id) {
             self.release_hold(id);
         }
     }
 
-    /// Retries up to `limit` of the stack's actions that are waiting for approval. Returns the
-    /// number of retried actions, and whether more remain.
+    /// Like `retry_held`, but for up to `limit` instances of the stack. Returns the number of
+    /// instances processed, and whether more remain.
     pub(crate) fn retry_held_batch(&mut self, stack: StackId, limit: usize) -> (usize, bool) {
         let held = self.state.stack(stack).held.iter().copied();
         let mut retryable = held.filter(|id| self.is_retryable(*id));
@@ -122,8 +123,8 @@ impl ApplyContext<'_> {
         owners.into_iter().for_each(|owner| self.enqueue(owner));
     }
 
-    /// Drops a replacement that is waiting for approval if the desired state has changed since the
-    /// provider requested it. The new desired state may not need a replacement.
+    /// Cancels an unapproved replacement if the resource's desired state has changed in the
+    /// meantime. The new desired state may not need a replacement.
     pub(crate) fn release_outdated_hold(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let Some(current) = resource.current.filter(|_| !self.loading) else {

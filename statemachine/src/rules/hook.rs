@@ -48,9 +48,9 @@ fn reached_hook(state: &State, id: ResourceId) -> Option<Hook> {
         return None;
     }
     if is_gate(state, id) {
-        // This placeholder carries the hooks of a group or nested template. The placeholder can be
-        // new even if the group already exists, so its state does not show whether the group is
-        // being created or updated. Use whichever hook is pending.
+        // This internal resource stands in for a group or nested template. It can be newer than the
+        // group, so its state does not show whether the group is being created or updated. Use
+        // whichever hook is pending.
         return if_pending(Hook::PreCreate).or(if_pending(Hook::PreUpdate));
     }
     let Some(current) = resource.current else {
@@ -74,8 +74,8 @@ impl ApplyContext<'_> {
             .for_each(|id| self.arm_hooks(id, consent));
     }
 
-    /// Activates the resource's hooks (breakpoints) for a new change. The create hooks are skipped
-    /// if the object already exists. Otherwise the update hooks are skipped.
+    /// Activates the resource's hooks (breakpoints) for a new change. Skips the create hooks for an
+    /// existing object, and the update hooks for a new object.
     pub(crate) fn arm_hooks(&mut self, id: ResourceId, consent: ConsentScope) {
         let resource = self.state.resource(id);
         let hooks = resource.policy().map(|policy| policy.hooks);
@@ -96,9 +96,8 @@ impl ApplyContext<'_> {
         self.set_hooks(id, pending, None);
         self.wake_removed_contents(id);
         if has_contents && pending.contains(Hook::PostUpdate) {
-            // This resource is a placeholder for a group or nested template, and reaches its
-            // `post-update` hook only by being updated. The contents can change while the
-            // placeholder stays the same, so force the update.
+            // This resource represents a group or nested template, and may be unchanged even though
+            // the contents change. Force an update, so that the `post-update` hook fires.
             self.force_update(id);
         }
         if pending.contains(Hook::PreUpdate) {
@@ -106,10 +105,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Re-evaluates the resources that were removed from a group or nested template, because their
-    /// deletion waits for its `pre-update` hook.
+    /// Checks again whether the resources removed from a group or nested template can be deleted.
+    /// The group's `pre-update` hook blocks those deletions.
     ///
-    /// Does nothing unless `id` is the `//hooks` placeholder resource that carries that hook.
+    /// Does nothing unless `id` is the internal resource `GROUP//hooks`, to which that hook is
+    /// attached.
     fn wake_removed_contents(&mut self, id: ResourceId) {
         if is_gate(self.state, id) {
             let is_removed = |id: &ResourceId| self.state.resource(*id).definition().is_none();
@@ -131,9 +131,8 @@ impl ApplyContext<'_> {
         match resource.definition() {
             None => {}
             Some(_) if !read_only => self.record_revision_cause(id, consent),
-            // The submission did not change this read-only resource. If reading it again gives a
-            // new result, the cause must be external. Record the read as drift, not as the user's
-            // change.
+            // The user did not edit this read-only resource, so any new values must come from an
+            // external change. Attribute them to drift, not to the user's submission.
             Some(desired) if desired == row.definition && row.fingerprint.is_some() => {
                 self.record_drift(id)
             }
@@ -164,9 +163,9 @@ impl ApplyContext<'_> {
     /// yet, pauses the resource there and returns `true`.
     pub(crate) fn reach_hook_after(&mut self, id: ResourceId, hook: Hook) -> bool {
         let pending = self.pending_hooks(id);
-        // The hooks of a group or nested template live on a placeholder resource. Adding a hook to
-        // an existing group creates that placeholder, although the group itself is being updated.
-        // Pause at `post-update` in that case, not at `post-create`.
+        // Adding a hook to an existing group or nested template creates an internal resource for
+        // the hook. To the user, this is an update of the group, so pause at `post-update` instead
+        // of `post-create`.
         let ends_update = hook == Hook::PostCreate
             && pending.contains(Hook::PostUpdate)
             && contents(self.state, id).next().is_some();

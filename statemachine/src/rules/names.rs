@@ -26,8 +26,8 @@ impl ApplyContext<'_> {
         };
         let instance = &self.state.instance(holder).row;
         match instance.role {
-            // The name is used by the instance that is being replaced, so delete that instance
-            // first.
+            // The new object needs the same name as the object that it replaces, so delete the old
+            // object first.
             Role::Deposed { .. } if instance.resource == id => {
                 self.set_delete_first(holder, true);
                 self.emit_resource(id, EventKind::Replacing, Message::NameInUse);

@@ -3,8 +3,8 @@
 //! Each log entry delivers a limited number of notifications. The remaining work is saved in the
 //! stack's row, and no action starts in the stack until that work is done.
 //!
-//! The traversal is depth-first. Even in a large graph, progress therefore has to be saved for only
-//! a few resources at a time.
+//! The traversal is depth-first, so only the resources on the current path need to be saved, even
+//! in a large graph.
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, RetrySubject};
@@ -70,9 +70,9 @@ impl ApplyContext<'_> {
                 self.state.notified.insert(id, dependent);
             }
             _ => {
-                // This is the last dependent, so the resource is done. Pop the resource from
-                // `settling` before notifying the dependent, which may push itself. Otherwise
-                // `settling` would grow as deep as the longest dependency chain.
+                // This is the last dependent, so pop the resource now, before `notify_one` can push
+                // that dependent. As with a tail call, this keeps `settling` from growing along a
+                // long dependency chain.
                 self.state.notified.remove(&id);
                 self.settling.pop();
             }
@@ -88,7 +88,7 @@ impl ApplyContext<'_> {
     /// has changed again.
     ///
     /// Dependents are notified in id order. Returns the id of the last dependent notified, or `ALL`
-    /// if none remained.
+    /// if every dependent was already notified.
     pub(crate) fn cancel_notifications(&mut self, id: ResourceId) -> ResourceId {
         match self.state.notified.remove(&id) {
             Some(through) => {

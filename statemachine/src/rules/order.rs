@@ -2,17 +2,17 @@
 //!
 //! # Why a plan's order cannot deadlock
 //!
-//! All waits, by these rules and by the others, lead backwards through three phases:
+//! Actions fall into three phases, and no action ever waits for an action of a later phase:
 //!
-//! 1. Deletions in [`StepActions::DeleteFirst`]. They are treated like cascading deletes, and so
-//!    never wait for a create or an update.
-//! 2. Creates and updates. The order makes them wait for the first phase only.
-//! 3. Deletions in [`StepActions::DeleteLast`]. Such a deletion ignores the order if a create needs
-//!    the object to be gone.
+//! 1. Deletions in [`StepActions::DeleteFirst`]. Like cascading deletes, they never wait for a
+//!    create or an update.
+//! 2. Creates and updates. The plan makes them wait for the first phase only.
+//! 3. Deletions in [`StepActions::DeleteLast`]. Such a deletion ignores the plan's order if a
+//!    create needs the object to be gone.
 //!
-//! Within a phase, the steps agree with the dependencies between instances, because
-//! [`ApplyContext::set_plan`] drops whatever contradicts them. New dependencies only lead to settled
-//! instances, and an instance leaves the order when it settles.
+//! Within a phase, [`ApplyContext::set_plan`] drops any constraint that contradicts the
+//! dependencies between instances. A dependency added later cannot cause a cycle either. Its target
+//! is always an up-to-date instance, and such instances are removed from the plan's steps.
 
 use crate::command::{PlannedStep, StepActions};
 use crate::context::ApplyContext;
@@ -39,8 +39,8 @@ fn deletion_step(state: &State, id: InstanceId) -> Option<(usize, bool)> {
     Some((step, stack.row.planned_steps()[step].deletes_first()))
 }
 
-/// Returns whether the stack's plan deletes the instance up front, in a `DeleteFirst` step, and
-/// that deletion is due. Such a deletion does not wait for any create or update.
+/// Returns whether the instance is listed in a `DeleteFirst` step of the stack's plan and currently
+/// needs to be deleted. Such a deletion does not wait for any create or update.
 pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let is_replaced = || {
@@ -53,8 +53,7 @@ pub(crate) fn is_deleted_first(state: &State, id: InstanceId) -> bool {
         && !is_never_deleted(state, id)
 }
 
-/// If `step` of the plan must wait for an earlier step, returns the name of a resource whose action
-/// in that earlier step is unfinished.
+/// Returns the name of a resource that `step` is waiting for, or `None` if the step can start.
 fn blocker(state: &State, stack: &Stack, step: usize) -> Option<Text> {
     let resource = match stack.order.blocker(step)? {
         Work::Apply(id) => id,
@@ -78,9 +77,8 @@ pub(crate) fn delete_order_wait(state: &State, id: InstanceId) -> Option<WaitRea
 pub(crate) fn apply_order_wait(state: &State, id: ResourceId) -> Option<WaitReason> {
     let (resource, stack) = (state.resource(id), stack_of(state, id));
     let step = *stack.order.resources.get(&resource.row.name)?;
-    // If the outcome of an earlier create is unknown, let its retry ignore the plan's order. A
-    // deletion in an earlier step may be waiting for that outcome, so waiting for the step could
-    // deadlock.
+    // Retry an interrupted create without waiting for earlier steps. A deletion in one of those
+    // steps may itself be waiting for the create's outcome, which would be a deadlock.
     let is_unknown = |current| state.instance(current).row.is_unknown();
     if resource.current.is_some_and(is_unknown) {
         return None;
@@ -141,8 +139,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Discards the step order of the stack's last plan. Called for a newer change without a plan,
-    /// to which that order does not apply.
+    /// Discards the step order of the stack's last plan. Called when a change without a plan
+    /// supersedes that plan.
     pub(crate) fn cancel_order(&mut self, id: StackId) {
         let plan = self.state.stack(id).row.consent.plan.clone();
         if let Some(plan) = plan.filter(|plan| !plan.order.is_empty()) {
@@ -161,7 +159,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns `order` without duplicates, unknown instances, and waits that could deadlock.
+    /// Returns a copy of `order` without duplicates, unknown instances, or `after` constraints that
+    /// could cause a deadlock.
     fn admissible_steps(&self, stack: StackId, order: &[PlannedStep]) -> Vec<PlannedStep> {
         let mut steps = order.to_vec();
         let (mut instances, mut resources) = (BTreeSet::new(), BTreeSet::new());
@@ -207,8 +206,8 @@ impl ApplyContext<'_> {
         self.wake_steps(stack, changed);
     }
 
-    /// If a step of the stack's plan creates or updates this resource, records whether the resource
-    /// has reached its desired state. Steps that depend on that step wait until then.
+    /// Records whether the resource's planned create or update is still pending, and so blocks
+    /// dependent steps. Does nothing if the stack's plan has no step for the resource.
     pub(crate) fn update_apply_step(&mut self, id: ResourceId) {
         let resource = self.state.resource(id);
         let order = &stack_of(self.state, id).order;
@@ -218,8 +217,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// If a step of the stack's plan deletes this instance, records whether that deletion is still
-    /// pending. Steps that depend on that step wait until the deletion is done.
+    /// Records whether the instance's planned deletion is still pending, and so blocks dependent
+    /// steps. Does nothing if the stack's plan has no step for the instance.
     pub(crate) fn update_deletion_step(&mut self, id: InstanceId) {
         let Some((step, is_first)) = deletion_step(self.state, id) else {
             return;
@@ -231,9 +230,9 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         self.set_pending(owner, step, Work::Delete(id), is_pending);
         let resource = self.state.resource(owner);
-        // The plan lists this instance for deletion. If the instance is current and up to date, no
-        // deletion will happen, so remove it from the step. Do so only once no change is queued,
-        // because a queued change may still remove the resource.
+        // If the instance is still in use and up to date, the planned deletion has turned out to be
+        // unnecessary, so drop it from the step. Wait until all queued changes are applied, because
+        // they may still remove the resource.
         let is_final = !self.loading && !stack_of(self.state, owner).has_pending_changes();
         if is_final && resource.settled && resource.current == Some(id) {
             self.remove_from_step(resource.row.stack, step, id);

@@ -105,9 +105,8 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
     if ready(resource.slot) {
         return Some(Phase::Ready);
     }
-    // Avoid calling `apply_readiness` if the resource cannot have failed. While the resource waits
-    // for a dependency, the only action that can run is a probe, and only for an `Unknown`
-    // instance.
+    // Skip `apply_readiness` if the resource cannot have failed. A resource that is waiting for a
+    // dependency runs no action that could fail, except for a probe of an `Unknown` instance.
     let may_have_failed = resource.unsettled == 0 || current.is_some_and(|it| it.row.is_unknown());
     let failed = may_have_failed
         && matches!(

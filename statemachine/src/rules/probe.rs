@@ -28,9 +28,9 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     if row.on_hold || !row.traits.can_probe {
         return Readiness::Blocked(WaitReason::OnHold(id));
     }
-    // Repeating an interrupted create with the same idempotency key also reveals its outcome, so no
-    // probe is needed in that case. But probe anyway if the create is blocked. Other instances,
-    // such as one with the same name, may be waiting to learn whether the object exists.
+    // Skip the probe if the interrupted create is about to be repeated with the same idempotency
+    // key, which reveals the outcome too. Do not wait for a blocked create, though: another
+    // instance that needs the same name may be waiting for the outcome.
     let apply_failed = state
         .resource(row.resource)
         .retry_state
@@ -47,9 +47,8 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     let late_until_ms = late_effect_until(state, id);
     let retry_state = instance.retry_state.as_deref();
     if let Some(retry_state) = retry_state.filter(|retry_state| retry_state.failed) {
-        // The probe has exhausted its attempts. Report that failure in preference to other wait
-        // reasons, such as an unprobed dependency or an interrupted call that may still take
-        // effect.
+        // The probe has reached its attempt limit. Show that failure as the reason for waiting,
+        // even if one of the reasons below also applies.
         return match (retry_readiness(state, retry_state, Action::Probe), first) {
             (Readiness::Later(action, from_ms, reason), None) => {
                 Readiness::Later(action, late_until_ms.unwrap_or(0).max(from_ms), reason)
@@ -71,8 +70,10 @@ pub(crate) fn probe_readiness(state: &State, id: InstanceId) -> Readiness {
     }
 }
 
-/// A probe that finds no object is not final, because the interrupted call may still create the
-/// object. Returns the time until which that is possible, or `None` if no probe has come up empty.
+/// Returns the time until which an interrupted call could still create the object. Before that
+/// time, a probe's "not found" is not final.
+///
+/// Returns `Some` only after a probe has reported "not found".
 pub(crate) fn late_effect_until(state: &State, id: InstanceId) -> Option<u64> {
     let row = &state.instance(id).row;
     let seen_absent = row.effect.as_ref().is_some_and(|effect| effect.seen_absent);
@@ -98,7 +99,8 @@ fn must_probe_first(state: &State, required: InstanceId) -> bool {
 /// Returns whether a create with an unknown outcome can be repeated with the same idempotency key.
 ///
 /// The provider must honour idempotency keys, and the desired state must be unchanged. In addition,
-/// a probe must have found no object, and the object must never have been seen before.
+/// a probe must have found no object, and no earlier result may have reported that the object
+/// exists.
 pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let Some(effect) = row.effect.as_deref().filter(|_| row.is_unknown()) else {
@@ -115,8 +117,9 @@ pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
         && effect.target_fingerprint == desired_fingerprint(state, row.resource)
 }
 
-/// Reconstructs the fingerprint (a digest of the inputs) that an interrupted action was applying.
-/// The inputs are `definition` and the current values of the instance's dependencies.
+/// Computes the fingerprint (a digest of the inputs) that the instance would have if its
+/// interrupted action succeeded. The inputs are `definition` and the current values of the
+/// instance's dependencies.
 ///
 /// Returns `None` if the state of a dependency is not known.
 pub(crate) fn compute_target_fingerprint(

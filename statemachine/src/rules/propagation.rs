@@ -1,16 +1,16 @@
 //! Spreads the notification of dependents over several log entries.
 //!
-//! When a resource becomes settled or unsettled, its dependents must be notified, but each log
-//! entry may notify only a limited number. This module saves the progress in the stack's row and
-//! resumes from there in later entries.
+//! When a resource reaches or leaves its desired state, its dependents must be notified. The number
+//! of notifications per log entry is limited. This module saves the progress in the stack's row and
+//! resumes in later entries.
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, StackId};
 use crate::row::{SettleCursor, UnsettleCursor};
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The resources of a stack that have undelivered notifications. Each list is processed last in,
-/// first out.
+/// The resources of a stack that still have dependents to notify. Both vectors are processed last
+/// in, first out.
 #[derive(Default)]
 struct PendingNotifications {
     unsettling: Vec<ResourceId>,
@@ -18,8 +18,8 @@ struct PendingNotifications {
 }
 
 impl ApplyContext<'_> {
-    /// Continues notifying the dependents of settled or unsettled resources, from where an earlier
-    /// log entry stopped. Returns `true` if no notifications remain in the stack.
+    /// Delivers notifications left over from earlier log entries. Each informs a dependent that a
+    /// resource has reached or left its desired state. Returns `true` if none remain for the stack.
     pub(crate) fn resume_notifications(&mut self, id: StackId) -> bool {
         let row = &self.state.stack(id).row;
         if row.unsettling.is_empty() && row.settling.is_empty() {
@@ -36,8 +36,8 @@ impl ApplyContext<'_> {
         self.unsettling.is_empty() && self.settling.is_empty()
     }
 
-    /// A log entry can notify only a limited number of dependents. Saves the remaining
-    /// notifications in their stacks' rows, so that later entries can deliver them.
+    /// Saves the notifications that exceeded this log entry's limit, so that later log entries can
+    /// deliver them. Each stack's notifications are stored in that stack's row.
     pub(crate) fn defer_notifications(&mut self) {
         let unsettling = std::mem::take(&mut self.unsettling);
         let settling = std::mem::take(&mut self.settling);
@@ -72,8 +72,8 @@ impl ApplyContext<'_> {
         Some(self.pending_for_stack(by_stack, stack))
     }
 
-    /// Returns the entry for `stack` in `by_stack`. A new entry starts with the undelivered
-    /// notifications that earlier log entries saved in the stack's row.
+    /// Returns `by_stack[stack]`. On first access, initializes the value with the undelivered
+    /// notifications saved in the stack's row.
     fn pending_for_stack<'r>(
         &self,
         by_stack: &'r mut BTreeMap<StackId, PendingNotifications>,
@@ -117,7 +117,8 @@ impl ApplyContext<'_> {
     }
 }
 
-/// Reverses the list and removes duplicates, keeping the last occurrence of each resource.
+/// Iterates over `list` in reverse, skipping duplicates. For example, `[a, b, a, c]` yields `c, a,
+/// b`.
 fn last_occurrences(list: Vec<ResourceId>) -> impl Iterator<Item = ResourceId> {
     let mut seen = BTreeSet::new();
     list.into_iter()

@@ -29,11 +29,11 @@ pub(crate) fn awaits_enclosing_rollout(state: &State, id: ResourceId) -> bool {
         .any(|marker| is_unfinished(state, *marker))
 }
 
-/// Returns whether a group's rolling update is still in progress. `marker` is the internal resource
-/// that is updated last, so the rolling update ends when `marker` has its desired definition.
+/// Returns whether a group's rolling update is still in progress. `marker` is an internal resource
+/// that is updated after all members, so the rolling update ends with the update of `marker`.
 ///
-/// Checking whether `marker` is settled would be wrong. A member that fails later unsettles the
-/// marker, which would block the deletion of removed members.
+/// Compares fingerprints instead of checking `settled`. That flag is also cleared if a member fails
+/// later, and such a failure must not block the deletion of removed members.
 fn is_unfinished(state: &State, marker: ResourceId) -> bool {
     let desired = desired_fingerprint(state, marker);
     let current = state.resource(marker).current;
@@ -41,8 +41,8 @@ fn is_unfinished(state: &State, marker: ResourceId) -> bool {
 }
 
 impl ApplyContext<'_> {
-    /// Re-evaluates the members that were removed from a group, because their deletion waits for
-    /// the group's rolling update.
+    /// Checks again whether a group's removed members can be deleted. Those deletions are blocked
+    /// until the group's rolling update ends.
     ///
     /// Does nothing unless `id` is the internal `//rollout` resource, whose update marks the end of
     /// the rolling update.

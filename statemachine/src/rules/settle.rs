@@ -87,8 +87,8 @@ pub(crate) fn desired_fingerprint(state: &State, id: ResourceId) -> Option<Diges
 /// Returns whether the resource needs no action: its object is healthy, idle and up to date, and so
 /// are its dependencies.
 ///
-/// The dependency list recorded in the instance (`requires`) is not compared. That list is
-/// refreshed when the resource is marked as settled.
+/// An outdated `requires` list on the instance needs no action, because marking the resource as
+/// settled rewrites that list.
 fn matches_desired_state(state: &State, id: ResourceId) -> bool {
     let resource = state.resource(id);
     let Some(current) = resource.current else {
@@ -103,7 +103,7 @@ fn matches_desired_state(state: &State, id: ResourceId) -> bool {
 }
 
 /// Returns whether the instance is up to date with both its resource's definition and the values
-/// that the definition references. If the stack's last plan left the instance out, only the
+/// that the definition references. For an instance in the last plan's `skipped` list, only the
 /// definition is compared.
 pub(crate) fn has_desired_fingerprint(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;

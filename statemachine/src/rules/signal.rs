@@ -56,10 +56,11 @@ pub(crate) fn delete_signal_readiness(state: &State, id: InstanceId) -> Option<R
     (!has_failed).then_some(Readiness::Later(Action::Delete, from_ms, reason))
 }
 
-/// Postpones the next update of a resource that is waiting for a signal, until the wait times out.
+/// If the resource is waiting for a signal, returns `Readiness::Later` with the time at which the
+/// wait expires.
 ///
-/// Returns `None` if there is no reason to postpone: the resource is not waiting, a signal has
-/// arrived, or its desired state has changed.
+/// Returns `None` if the resource is not waiting, a signal has arrived, or its desired state has
+/// changed.
 pub(crate) fn signal_readiness(state: &State, id: ResourceId) -> Option<Readiness> {
     let awaits = current_signal_wait(state, id)?;
     if is_signalled(state, id) || desired_fingerprint(state, id) != Some(awaits.fingerprint) {
@@ -75,7 +76,8 @@ pub(crate) fn signal_readiness(state: &State, id: ResourceId) -> Option<Readines
 }
 
 impl ApplyContext<'_> {
-    /// Removes the signals that an instance or an inbox has received.
+    /// Removes the signals stored for `id`, which identifies an instance or a whole stack (see
+    /// `StackId::inbox`).
     pub(crate) fn remove_signals(&mut self, id: InstanceId) {
         if let Some(signals) = self.state.signals.remove(&id) {
             let ids = signals.into_ids();
@@ -130,9 +132,8 @@ impl ApplyContext<'_> {
         let awaits = SignalWaitRow {
             fingerprint,
             sources: self.signal_sources(id, assignment.definition, requested.reads_inbox),
-            // Record the log index up to which the provider has seen the signals. The first call
-            // only starts the wait and processes no signals. Each later call processes those that
-            // arrived before the call was assigned.
+            // The provider has now seen all signals that arrived before this assignment. The
+            // exception is the first call, which only starts the wait and processes no signals.
             processed_through: before.as_ref().map_or(0, |_| assignment.token.0),
             until_ms,
             action: before.map_or(assignment.action, |before| before.action),
@@ -182,11 +183,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the instances that a waiting instance listens to. A signal sent to any of them can
-    /// end the wait.
+    /// Returns the instances whose incoming signals can wake the waiting instance `id`.
     ///
-    /// The list contains `id` itself and every instance that `definition` references by id. If
-    /// `reads_inbox` is set, signals sent to the whole stack count too.
+    /// These are `id` itself and every instance that `definition` references with `get_resource`.
+    /// If `reads_inbox` is set, signals sent to the whole stack count too.
     fn signal_sources(
         &self,
         id: InstanceId,

@@ -1,4 +1,4 @@
-//! Propagates the loss of the settled state to a resource's transitive dependents.
+//! Marks a resource's transitive dependents as out of date (unsettled) when the resource changes.
 //!
 //! Each log entry delivers a bounded number of notifications. The rest are saved in the stack's
 //! row, and no action starts in the stack until all are delivered.
@@ -50,8 +50,8 @@ impl ApplyContext<'_> {
 
     /// Starts notifying dependents that the resource is no longer up to date (settled).
     ///
-    /// The resource may still have been announcing that it had settled. Dependents that never got
-    /// that notification need no correction, and are skipped.
+    /// Skips dependents that were never notified that the resource had settled, because their view
+    /// is already correct.
     fn begin_unsettling(&mut self, id: ResourceId) {
         let through = self.cancel_notifications(id);
         let span = DependentRange {
@@ -66,7 +66,8 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns the first dependent in `span`, and whether more dependents follow.
+    /// Returns the first dependent of resource `id` within the id range `span`, and whether the
+    /// range contains more dependents.
     fn next_dependent_in(
         &self,
         id: ResourceId,
@@ -81,8 +82,8 @@ impl ApplyContext<'_> {
         (dependents.next(), dependents.next().is_some())
     }
 
-    /// Notifies one more dependent that its dependency is no longer settled. Returns `false` if no
-    /// dependents remain, or if this log entry has reached its limit on notifications.
+    /// Notifies the next dependent that its dependency is out of date. Returns `false` if no
+    /// dependents remain, or if the `notifications_left` budget is used up.
     pub(crate) fn unsettle_next(&mut self) -> bool {
         let Some(id) = self.unsettling.last().copied() else {
             return false;
@@ -99,8 +100,9 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Notifies all direct dependents immediately, ignoring the per-entry limit. Used when the
-    /// resource's current instance is about to change.
+    /// Finishes notifying the direct dependents that resource `id` is out of date, even if that
+    /// exceeds the `notifications_left` budget. Used when the resource's current instance is about
+    /// to change.
     pub(crate) fn flush_unsettle_notifications(&mut self, id: ResourceId) {
         if !self.dependents_notified(id) {
             let stack = self.state.resource(id).row.stack;
@@ -112,8 +114,7 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns `false` while resource `id` is still notifying its dependents that it has become
-    /// unsettled.
+    /// Returns `true` if no dependent remains to be notified that resource `id` is out of date.
     pub(crate) fn dependents_notified(&self, id: ResourceId) -> bool {
         !self.state.unsettling.contains_key(&id)
     }
@@ -134,9 +135,10 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Called once all direct dependents have been told that resource `id` is no longer up to date.
-    /// Some resources could not be marked as settled while those notifications were pending, and
-    /// are re-evaluated now.
+    /// Called once all direct dependents have been notified that resource `id` is out of date.
+    ///
+    /// Re-evaluates `id` if its dependencies are ready. If these were the stack's last such
+    /// notifications, also re-evaluates the resources that `defer_settling` postponed.
     fn finish_unsettling(&mut self, id: ResourceId) {
         self.state.unsettling.remove(&id);
         let resource = self.state.resource(id);
@@ -152,10 +154,9 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// Returns `true` if the resource must not be marked as up to date (settled) yet.
-    ///
-    /// This is the case while any resource in the stack is still telling its dependents that it has
-    /// changed. The resource is re-evaluated after the last of those notifications.
+    /// Postpones marking resource `id` as up to date (settled) while a change is still propagating
+    /// to dependents anywhere in the stack. Returns `true` if postponed. `id` is re-evaluated when
+    /// the propagation ends.
     pub(crate) fn defer_settling(&mut self, id: ResourceId) -> bool {
         let stack = self.state.resource(id).row.stack;
         let stack = self.state.stack_mut(stack);
@@ -181,8 +182,8 @@ impl ApplyContext<'_> {
     /// Changes a resource's phase from `Settled` to `Waiting` because a dependency has changed.
     /// This shortcut skips the full evaluation of the resource, which matters in large graphs.
     ///
-    /// The resource is still evaluated if it has old instances that await deletion, or if a
-    /// dependency's replacement may require deleting it.
+    /// Falls back to a full evaluation if the resource has old instances that await deletion, or
+    /// may be part of a cascading delete.
     fn set_waiting(&mut self, id: ResourceId) {
         let may_cascade = self.may_cascade_delete(id);
         let resource = self.state.resource_mut(id);

@@ -91,7 +91,7 @@ impl State {
         for step in stack.row.queue.iter().rev() {
             match step {
                 PendingStep::ResetFailures | PendingStep::Import(_) => {}
-                // This step removes every resource that was declared earlier.
+                // This step removes all resources, so only the changes queued after it count.
                 PendingStep::RemoveAll { .. } => return after,
                 PendingStep::ApplyStage { stage, .. } => {
                     let stage = self.stages.get(stage).into_iter();
@@ -108,7 +108,8 @@ impl State {
         applied.replaced(before, after)
     }
 
-    /// Returns the names of the protected resources, starting with the newest queued change.
+    /// Returns the names of the stack's protected resources, taking queued changes into account.
+    /// Names from newer changes come first.
     pub(crate) fn protected_in<'s>(&'s self, stack: &'s Stack) -> impl Iterator<Item = &'s Text> {
         let present = stack.protected.iter();
         let present = present.map(|id| &self.resource(*id).row.name);

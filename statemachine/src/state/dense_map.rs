@@ -21,12 +21,10 @@ type Run<K, V> = Vec<(K, V)>;
 
 #[derive(Clone)]
 pub(crate) struct DenseMap<K, V> {
-    /// The map's entries, divided into nonempty sorted vectors. Each vector is stored under a key
-    /// that is at least as large as all keys in the vector. That key stays the same even if its own
-    /// entry is removed.
+    /// The map's entries, split into nonempty sorted vectors (runs). Each run is indexed by an
+    /// upper bound on its keys. Removing entries does not lower that bound.
     runs: BTreeMap<K, Run<K, V>>,
-    /// The last sorted vector of the map. Holds all entries whose keys are greater than every key
-    /// in `runs`.
+    /// The entries whose keys are greater than every key in `runs`, in sorted order.
     tail: Run<K, V>,
     len: usize,
 }
@@ -162,8 +160,8 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
 /// search, which is typical for the members of a group.
 pub(crate) struct Cursor<'m, K, V> {
     map: &'m DenseMap<K, V>,
-    /// The entries that follow the previous match, up to the end of the sorted vector that contains
-    /// that match.
+    /// The entries just after the previous lookup's result. `get` searches this slice before the
+    /// whole map.
     following: &'m [(K, V)],
 }
 

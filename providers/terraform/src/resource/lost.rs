@@ -18,8 +18,8 @@ use crate::schema::ID;
 use crate::value::{Type, TypeExt as _, Value, ValueExt as _, null};
 use crate::wire::{ApplyResourceChangeResponse, IdentityAttribute, ResourceIdentityData};
 
-/// Properties to try as the import id if a type has no resource identity. The first declared
-/// property is used.
+/// Properties to try as the import id if a type has no resource identity. The first of these that
+/// the resource sets is used.
 const NAME_PROPERTIES: [&str; 4] = ["name", "bucket", "identifier", "function_name"];
 
 /// The result of searching for an object by its configuration.

@@ -63,9 +63,8 @@ impl ApplyContext<'_> {
 
     /// Validates a change and returns the stack's resource counts after the change.
     ///
-    /// The check for references to missing resources is skipped while an earlier change is still
-    /// queued. A resource with such a reference is then accepted, but waits and reports the missing
-    /// dependency.
+    /// While an earlier change is still queued, references to missing resources are not rejected.
+    /// The referring resource later blocks and reports the missing dependency instead.
     pub(crate) fn check_difference(
         &self,
         id: StackId,

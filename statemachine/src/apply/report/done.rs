@@ -117,8 +117,8 @@ impl ApplyContext<'_> {
         self.await_delete_signal(id, assignment, done.signal_wait.unwrap_or_default());
     }
 
-    /// Returns whether the action was an update of a read-only resource, such as a data source,
-    /// that returned the values already stored.
+    /// Returns whether the action reread a read-only resource, such as a data source, and found no
+    /// changes.
     fn is_unchanged_reread(
         &self,
         id: InstanceId,
@@ -172,13 +172,13 @@ impl ApplyContext<'_> {
         true
     }
 
-    /// Resolves a conflict for a type whose physical id is a name, such as a path. The provider
-    /// reported an object for instance `id`, but instance `holder` is recorded with the same name.
-    /// Returns `true` if the real owner cannot be determined yet.
+    /// Handles two instances that claim the same name, such as a path. The provider has just
+    /// reported that the object belongs to instance `id`, but the state records `holder` as the
+    /// owner.
     ///
-    /// Only one object can have the name, and the reported object carries the key of `id`. If
-    /// `holder` has been idle since before the action started, its object must be gone, so `holder`
-    /// is removed. Otherwise `id` becomes `Unknown` and is probed again.
+    /// If `holder` has not changed since the action started, the report is newer, so `holder` has
+    /// lost its object and is removed. Otherwise, the owner is unclear: marks `id` as `Unknown` for
+    /// another probe, and returns `true`.
     fn handle_name_conflict(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
         let row = &self.state.instance(holder).row;
         if row.in_flight().is_none() && row.last_change < token.0 {
@@ -191,9 +191,9 @@ impl ApplyContext<'_> {
         self.emit_instance(id, EventKind::Unknown, message);
         self.edit(id, |row| {
             row.assignment = None;
-            // Do not set `seen_present`, because the reported object may belong to `holder`. With
-            // that flag set, a single probe that finds no object would count as proof that this
-            // instance has none.
+            // Do not set `seen_present`: the reported object may belong to `holder`, so this
+            // instance's own object may still appear. The flag would make a single "not found" from
+            // a probe final.
             row.observed = ObservedState::Unknown;
             row.had_lost_call = true;
             if let Some(effect) = &mut row.effect {

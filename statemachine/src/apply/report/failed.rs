@@ -80,8 +80,8 @@ impl ApplyContext<'_> {
     }
 
     /// Handles a provider call that failed but may still have changed the object. The instance's
-    /// state becomes `Unknown`. The attempt counts as a failure if it targeted the current desired
-    /// state.
+    /// state becomes `Unknown`. The attempt counts towards the retry limit if it targeted the
+    /// current desired state.
     fn on_uncertain_failure(
         &mut self,
         id: InstanceId,

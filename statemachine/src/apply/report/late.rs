@@ -113,11 +113,10 @@ impl ApplyContext<'_> {
     }
 
     /// Returns the instance's physical id if a provider reported the id but never confirmed that
-    /// the object exists.
+    /// the object exists. Overwriting such an id could leak an object.
     ///
-    /// Always returns `None` for an orphan, which is an instance that tracks a stray object. The
-    /// provider looks up an orphan by its id. If that lookup returns a different id, the old id is
-    /// known to be unused.
+    /// Returns `None` for an orphan (an instance that tracks a stray object), whose id is safe to
+    /// overwrite. An orphan gets a new id only after the provider has looked up the old id.
     pub(super) fn unconfirmed_id(&self, id: InstanceId) -> Option<&Text> {
         let row = &self.state.instance(id).row;
         let unconfirmed = row.physical_id.as_ref();
@@ -198,11 +197,11 @@ impl ApplyContext<'_> {
         }
     }
 
-    /// An engine has reported an object for an instance that was already removed. Returns the stack
-    /// in which to track that object until it is deleted.
+    /// Returns the stack in which to track a stray object until its deletion. The object was
+    /// reported after its instance had been removed.
     ///
-    /// If the stack itself is gone, it is recreated under the same id and marked as deleting. The
-    /// recreated stack does not reserve its name.
+    /// If the stack itself is gone, it is recreated under the same id and marked as deleting. Its
+    /// name stays available to other stacks.
     fn stack_for_orphan(&mut self, tombstone: &TombstoneRow) -> StackId {
         let id = tombstone.stack;
         if !self.state.stacks.contains_key(&id) {
@@ -245,9 +244,8 @@ fn confirms_existence(result: &ActionResult) -> bool {
     matches!(result, ActionResult::Done(_) | ActionResult::Probed(_))
 }
 
-/// Builds the row for an orphan: an instance that tracks an object which an engine reported after
-/// its assignment had ended. No resource needs the object, so it will be deleted. Its state is
-/// `Unknown` until a probe has read it.
+/// Builds the row for an orphan: an instance that exists only to clean up an object that was
+/// reported too late. The orphan is `Unknown` until a probe has read the object.
 fn orphan_row(
     resource: ResourceId,
     origin: InstanceId,

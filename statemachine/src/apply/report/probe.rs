@@ -1,8 +1,8 @@
 //! Handles the results of probes. A probe reads an object to learn whether an interrupted provider
 //! call took effect.
 //!
-//! Until then, the instance is `Unknown`. Only two other events end that state: the interrupted
-//! call's result arrives late, or an operator runs `resolve`.
+//! After such a call, the instance stays `Unknown` until a probe settles the outcome, the call's
+//! result arrives late, or an operator runs `resolve`.
 
 use crate::command::{ProbeResult, ReportedObject};
 use crate::context::ApplyContext;
@@ -59,14 +59,13 @@ impl ApplyContext<'_> {
         });
     }
 
-    /// Records that the creates of this instance's dependents never started.
+    /// Records that the engine never started to create this instance's dependents.
     ///
-    /// An engine was running these creates as an ordered batch when its results were lost. This
-    /// instance came first and has no object, so the engine cannot have reached the dependents.
+    /// Used after the results of an ordered batch of creates were lost. This instance was never
+    /// created, so the engine cannot have reached its dependents.
     ///
-    /// Call this method before removing the instance from the state. Probing a dependent may
-    /// require inputs from this instance, and without them the dependent would have to wait for an
-    /// operator.
+    /// Call this method before removing the instance from the state. A dependent may be impossible
+    /// to probe without this instance's values, and would then have to wait for an operator.
     fn mark_followers_not_called(&mut self, id: InstanceId) {
         if !self.state.has(Feature::FollowersWereNotCalled) {
             return;
@@ -137,8 +136,8 @@ impl ApplyContext<'_> {
                     row.definition = effect.definition;
                     row.traits.realm = realm.unwrap_or(row.traits.realm);
                 }
-                // An interrupted delete left the object intact, so the stored fingerprint is still
-                // valid. The delete will be retried.
+                // An interrupted delete left the object unchanged, so keep `row.fingerprint`. The
+                // delete will be retried.
                 None if matches_target => {}
                 _ => row.fingerprint = None,
             }

@@ -14,8 +14,9 @@ use crate::level::Feature;
 use crate::state::State;
 use std::ops::Bound::Included;
 
-/// The name suffix of a gate, as in `web//hooks`. A gate is a placeholder resource that carries
-/// hooks for a group or nested template. All resources inside depend on the gate.
+/// The name suffix of a gate, as in `web//hooks`. A gate is an internal resource on which every
+/// resource in a group or nested template depends. Pausing the gate at a hook thus pauses the whole
+/// group.
 const GATE_SUFFIX: &str = "//hooks";
 
 /// Returns the hook at which the resource or composite `name` is waiting, and the resource that the
@@ -34,17 +35,19 @@ pub(super) fn is_gate(state: &State, id: ResourceId) -> bool {
     state.has(Feature::CompositeHooks) && state.resource(id).row.name.ends_with(GATE_SUFFIX)
 }
 
-/// Returns the `//hooks` placeholder (the gate) of the nested template or group `name`, if that
-/// placeholder exists.
+/// Returns the internal resource `{name}//hooks`, if any. The hooks of the group or nested template
+/// `name` are attached to that resource.
 fn gate_of(state: &State, stack: StackId, name: &str) -> Option<ResourceId> {
     let names = &state.stack(stack).names;
     let gate = names.get(format!("{name}{GATE_SUFFIX}").as_str()).copied();
     gate.filter(|id| is_gate(state, *id))
 }
 
-/// Returns the resources inside a nested template or group, omitting internal resources (names
-/// containing `//`). `placeholder` is the resource named `NAME` or `NAME//hooks`. For an ordinary
-/// resource, the result is empty.
+/// Returns the resources inside a nested template or group. For example, if `placeholder` is `web`
+/// or `web//hooks`, returns the resources named `web/*`.
+///
+/// Omits internal resources, whose names contain `//`. For an ordinary resource, the result is
+/// empty.
 pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<Item = ResourceId> {
     let row = &state.resource(placeholder).row;
     let composite = row.name.strip_suffix(GATE_SUFFIX).unwrap_or(&row.name);
@@ -60,8 +63,8 @@ pub(super) fn contents(state: &State, placeholder: ResourceId) -> impl Iterator<
 /// Returns whether the resource is inside a nested template or group whose `pre-update` hook has
 /// not been cleared.
 ///
-/// This check is needed only to delay the deletion of removed resources. Declared resources wait
-/// anyway, because they depend on the `//hooks` placeholder resource that carries the hook.
+/// Only deletions need this check. Resources that are still in the template already wait for the
+/// hook through a dependency on `GROUP//hooks`.
 pub(crate) fn awaits_enclosing_update(state: &State, id: ResourceId) -> bool {
     let row = &state.resource(id).row;
     if state.stack(row.stack).hooked.is_empty() {
