@@ -244,6 +244,8 @@ impl DriftCoordinator {
         }
     }
 
+    // Scheduling background reads
+
     /// Sends the background reads that are due, as far as the rate limit allows. Returns how long
     /// the caller may sleep.
     fn advance_scans(&mut self) -> Duration {
@@ -309,6 +311,8 @@ impl DriftCoordinator {
             until.saturating_duration_since(Instant::now())
         })
     }
+
+    // Sending read requests
 
     /// Sends read requests to engines. Returns the targets for which no request could be sent, each
     /// with the reason.
@@ -422,6 +426,8 @@ impl DriftCoordinator {
         self.last_engine = engine.or(self.last_engine);
         engine
     }
+
+    // Handling read responses
 
     fn handle_response(&mut self, response: ReadResponse) {
         let instance = InstanceId(response.response.instance);
