@@ -1,12 +1,12 @@
 //! Prevents resending a submission that may have crashed a member.
 //!
 //! A member that crashes while compiling a submission cannot report the cause. The submission is
-//! resent only if it cannot have caused the failure:
+//! therefore resent only if one of the following holds:
 //!
 //! * the member had not received the whole submission, or was only forwarding it;
 //! * the member reported the failure itself, for example when it lost its leadership or shut down;
 //! * the member stopped responding without closing the connection, as after a power failure or in a
-//!   network partition (once only, because a member that runs out of memory may stall, too);
+//!   network partition (this allows only one resend, because running out of memory looks the same);
 //! * the next leader has parts of the change in its log, so compilation had finished.
 
 use std::sync::{

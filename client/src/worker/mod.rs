@@ -33,7 +33,7 @@
 //! A template can then declare `type: shop::Invoice` with the properties `customer` and `amount`,
 //! and read the result with `get_attr: [NAME, number]`.
 //!
-//! A step runs once per intended effect, even if the connection drops in the meantime. If the
+//! A `Step` runs once for each operation, even if the connection drops in the meantime. If the
 //! worker process dies, the outcome of its calls is unknown: Anneal calls the step's `read`
 //! function if there is one, and otherwise runs the step again with the same [`Context::key`]. A
 //! call that times out, or whose worker loses its lease, is dropped at its next `await`.

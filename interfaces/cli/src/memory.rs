@@ -20,7 +20,7 @@ static ALLOCATOR: Jemalloc = Jemalloc;
 /// - `dirty_decay_ms:500`: memory that has been free for half a second is returned to the kernel. A
 ///   shorter delay causes page faults for every batch of rows.
 /// - `cache_oblivious:false`: by default a large allocation gets an extra page to randomize its
-///   offset, so a page of the state's tables would take five pages instead of four.
+///   offset, so each four-page block of the state's tables would occupy five pages.
 #[allow(
     unsafe_code,
     reason = "jemalloc reads its options from this symbol, and no other item exports the name"

@@ -34,8 +34,8 @@ pub fn init_for_serve() {
     JSON_ONLY.store(is_json(), Ordering::Relaxed);
 }
 
-/// Initializes logging only if `ANNEAL_LOG` is set. For client commands, whose output should not be
-/// cluttered with logs by default.
+/// Initializes logging only if `ANNEAL_LOG` is set, so that logs do not clutter the output. Used by
+/// every command except `anneal serve`.
 pub fn init_if_enabled() {
     match std::env::var(FILTER_VARIABLE) {
         Ok(given) if !given.is_empty() => init(&given),

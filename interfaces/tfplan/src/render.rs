@@ -34,8 +34,8 @@ pub struct Options {
     pub omits_instances: bool,
 }
 
-/// Writes the drift, the resource changes, their summary, the output changes, the checks, and
-/// the work that is not part of the plan.
+/// Writes a plan as text: drift, resource changes and their totals, output changes, checks,
+/// deferred blocks and deposed objects.
 pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Result<()> {
     let mut printer = Printer::new(options.color);
     let drift = plan

@@ -9,8 +9,8 @@ use anneal_terraform::state_file::{AddressParts, Provider, address};
 use crate::ADDRESS_KEY;
 use crate::error::Error;
 
-/// Returns the address declared in the resource's metadata if its type matches `type_name`.
-/// Otherwise derives an address from the resource's name.
+/// Returns a resource's Terraform address. Uses `declared`, the address in the resource's metadata,
+/// if that address has the resource type `type_name`. Otherwise derives an address from `name`.
 pub(crate) fn address_of(name: &str, type_name: &str, declared: Option<&str>) -> AddressParts {
     let declared = declared.and_then(AddressParts::parse);
     declared

@@ -1,4 +1,4 @@
-//! The arguments and lifecycle rules that a configuration gives an imported object.
+//! The arguments and lifecycle rules from an imported object's `resource` block.
 
 use std::collections::BTreeSet;
 

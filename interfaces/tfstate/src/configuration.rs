@@ -25,7 +25,7 @@ pub(crate) struct Configuration {
     /// Whether the user passed an environment file that may contain provider configuration.
     pub(crate) has_provider_environment: bool,
     pub(crate) providers: BTreeMap<Provider, TracedArguments>,
-    /// The outputs of the state.
+    /// The outputs recorded in the Terraform state file, by name.
     pub(crate) outputs: BTreeMap<String, Output>,
     /// The root variables that have their default value.
     pub(crate) defaulted: Vec<String>,
@@ -116,8 +116,8 @@ fn evaluate_blocks(
 /// Finds the `provider` block that configures `provider`, by matching the type name and alias, such
 /// as `aws.west`.
 ///
-/// The registry namespace, such as `hashicorp`, only breaks ties. The state may name a mirror or a
-/// fork of the provider.
+/// The registry namespace, such as `hashicorp`, need not match, because the state may name a mirror
+/// or a fork. A matching namespace only breaks ties.
 fn provider_block<'a>(root: &'a Module, provider: &Provider) -> Option<&'a ProviderConfig> {
     let address = |block: &ProviderConfig| root.provider_address(&block.local.name);
     let mut parts = provider.source.rsplit('/');

@@ -67,13 +67,13 @@ pub(crate) struct Writer<'a> {
     /// create a dependency cycle.
     allowed: Option<&'a [String]>,
     secrets: &'a mut Secrets,
-    /// Returns `true` for the name of an argument that is secret even if nothing marks it
-    /// sensitive.
+    /// Recognizes secret arguments by name. A matching argument is treated as secret even if it is
+    /// not marked sensitive.
     pub(crate) is_secret_name: fn(&str) -> bool,
-    /// Indexes of the imported objects that the arguments written so far reference.
+    /// Indexes of the imported objects to which this writer has emitted a reference.
     pub(crate) referenced: BTreeSet<usize>,
-    /// Indexes of the imported objects that the arguments use without a reference. The generated
-    /// template contains a literal copy of their current values.
+    /// Indexes of the imported objects whose values this writer has copied into the template as
+    /// literals, instead of emitting a reference.
     pub(crate) copied: BTreeSet<usize>,
 }
 
@@ -118,8 +118,8 @@ impl<'a> Writer<'a> {
             },
             Origin::Text(pieces) => return self.text(path, traced, pieces, is_secret),
             Origin::Computed(addresses) => addresses.iter().for_each(|it| self.copy(it)),
-            // Do not write a sensitive collection element by element, because its keys and its
-            // length are secret too.
+            // Treat a sensitive collection as a single secret. Listing its elements in the template
+            // would reveal its keys and its length.
             Origin::Parts(_) if traced.value.marks().sensitive => self.copy_sources(traced),
             Origin::Parts(_) => return self.parts(path, traced, shape, is_secret),
             Origin::Constant => {}
@@ -180,8 +180,9 @@ impl<'a> Writer<'a> {
         }
     }
 
-    /// Returns a template reference to the attribute at `steps` of the object at `address`. Returns
-    /// `None` if the template must not refer to that attribute.
+    /// Builds a template reference to an attribute of another imported object. `address` identifies
+    /// the object, and `steps` is the attribute's path. Returns `None` if the template must not
+    /// refer to that attribute.
     fn reference(&mut self, address: &str, steps: &[Step]) -> Option<Json> {
         let &(at, target) = self.targets.get(address)?;
         let Step::Attribute(attribute) = steps.first()? else {
@@ -216,9 +217,9 @@ impl<'a> Writer<'a> {
         let (mut template, mut params) = (String::new(), Map::new());
         for piece in pieces {
             if let Origin::Reference(address, steps) = &piece.origin {
-                // A referenced value is inserted into the string with `str_replace`, which formats
-                // a boolean as `True`. Terraform writes `true`, so insert a boolean as literal text
-                // instead.
+                // Terraform's string interpolation becomes a `str_replace` call. That function
+                // formats a boolean as `True` where Terraform writes `true`. For a boolean,
+                // therefore, copy the current value instead of emitting a reference.
                 let is_text = piece.value.as_bool().is_none();
                 if let Some(reference) = is_text.then(|| self.reference(address, steps)).flatten() {
                     let placeholder = placeholder(&reference, current, &params);

@@ -1,4 +1,5 @@
-//! Converts a state file into a template, and corrects the template with the results of previews.
+//! Converts a Terraform state file into a template. If a preview of the import shows errors or
+//! changes, the template is adjusted to eliminate them.
 
 use anneal_client::v1;
 use anneal_terraform::state_file::StateFile;
@@ -12,18 +13,20 @@ use crate::object::{self, ImportedObject};
 use crate::providers::ProviderPlugins;
 use crate::template::template;
 
-/// The inputs of a conversion besides the state.
+/// Options for converting a Terraform state file into a template.
 pub struct ConversionOptions {
     /// The directory and options with which to load the Terraform configuration. The directory need
     /// not contain any `.tf` files.
     pub configuration: Invocation,
-    /// Whether the user passed an environment file that may contain provider configuration.
+    /// Whether the user passed an environment file, and may therefore have configured the providers
+    /// in that file.
     pub has_provider_environment: bool,
     /// Called with a warning for each problem in the user's Terraform CLI configuration.
     pub warn: fn(&str),
 }
 
-/// The importable objects of a state file, with the properties that their template sets.
+/// A conversion of a state file in progress. Holds the importable objects, and tracks which of
+/// their properties to write to the generated template.
 pub struct Conversion {
     objects: Vec<ImportedObject>,
     configuration: Configuration,
@@ -68,7 +71,7 @@ impl Conversion {
         object.map_or("", |object| &object.address)
     }
 
-    /// Generates the template with the current selection of properties.
+    /// Generates the template, including all corrections made so far.
     ///
     /// # Errors
     ///
@@ -134,8 +137,9 @@ impl Conversion {
     ///
     /// Returns an error if any object would change and `accept_changes` is not set.
     ///
-    /// Even with `accept_changes`, returns an error if the changed argument could not be evaluated.
-    /// The value was copied from the state, which may hold only a digest of the real value.
+    /// If an argument in the `.tf` files cannot be evaluated, the template uses the value from the
+    /// state. That value may be only a digest of the real value, and is unsafe to apply. A change
+    /// to such an argument is therefore an error even with `accept_changes`.
     pub fn check_changes(
         &self,
         previewed: &[v1::PreviewResource],

@@ -10,8 +10,8 @@ use crate::object::ImportedObject;
 #[derive(Default)]
 pub(crate) struct Uses {
     pub(crate) referenced: BTreeSet<usize>,
-    /// The objects that the resource uses without a reference. The generated template contains a
-    /// literal copy of their current values.
+    /// The objects whose values were copied into this resource's properties as literals, instead of
+    /// being referenced.
     pub(crate) copied: BTreeSet<usize>,
 }
 
@@ -43,7 +43,8 @@ pub(crate) fn explicit<'a>(objects: &'a [ImportedObject], uses: &[Uses]) -> Vec<
         let selected: BTreeSet<_> = selected.map(|it| &objects[it].resource).collect();
         required.retain(|it| copied.contains(it) || !selected.contains(&objects[*it].resource));
         // Keep `depends_on` short. If this object needs A and B, and A already depends on B,
-        // listing A is enough. So start with the objects that have the most dependencies.
+        // listing A is enough. Sorting by the number of transitive dependencies puts A first, so
+        // the loop can skip B.
         required.sort_by_key(|it| Reverse(reached[*it].len()));
         for dependency in required {
             if !all.contains(&dependency) {

@@ -93,11 +93,12 @@ pub fn overwrite_conflict(stack: &ExportedStack, before: &StateFile) -> Option<S
     )
 }
 
-/// Checks that an export may overwrite the `replaced` resources of an existing state file.
-/// `stack_ids` holds the ids of the stack's objects, by address.
+/// Checks that an existing state file describes this stack, before an export overwrites the file.
+/// `replaced` yields the resources that would be overwritten. `stack_ids` maps the stack's
+/// addresses to object ids.
 ///
-/// Returns an error message if the file has an object that the stack lacks, or if none of the ids
-/// match.
+/// Returns an error message if the file has an object that the stack lacks, or if every object in
+/// the file has a different id in the stack.
 fn conflict<'a>(
     stack_ids: &BTreeMap<String, Json>,
     replaced: impl Iterator<Item = &'a Resource>,
@@ -343,10 +344,11 @@ impl PreviousState {
         Self { state, sensitive }
     }
 
-    /// Turns the previous state file into the base of the new file, with the next serial number.
+    /// Prepares the previous state file to receive the stack's objects: increments the serial
+    /// number and removes the old managed instances.
     ///
-    /// Removes the managed instances, which the export then adds again from the stack. Keeps data
-    /// sources, `terraform_data` resources, and deposed objects (replaced, but not yet deleted).
+    /// Keeps data sources, `terraform_data` resources, and deposed objects (replaced, but not yet
+    /// deleted).
     fn into_next_state(self, lineage: String) -> StateFile {
         let Some(mut state) = self.state else {
             return StateFile::new(TERRAFORM_VERSION, lineage, 1);

@@ -51,8 +51,9 @@ impl GeneratedTemplate {
         json!({ "parameters": self.secrets.0 })
     }
 
-    /// Writes the template to `path` and its secrets next to it, and returns the created files. The
-    /// template starts with the command that applies it to `stack` with `environments`.
+    /// Writes the template to `path` and its secrets next to it, and returns the created files. A
+    /// comment at the top of the template shows the `anneal up` command for `stack` and
+    /// `environments`.
     ///
     /// # Errors
     ///

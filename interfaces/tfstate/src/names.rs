@@ -55,8 +55,8 @@ fn sanitize(part: &str) -> String {
     name.trim_matches('_').to_owned()
 }
 
-/// Returns a unique name for each object, in input order. A name depends on other objects only if
-/// their names collide.
+/// Returns a unique name for each object, in input order. Each name is derived from the object's
+/// own address, and is extended only to resolve a collision.
 pub(crate) fn names(all: &[ObjectAddress<'_>]) -> Vec<String> {
     let short: Vec<String> = all.iter().map(|address| address.name(false)).collect();
     let mut count: BTreeMap<&str, usize> = BTreeMap::new();

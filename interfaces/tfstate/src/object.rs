@@ -46,8 +46,8 @@ pub(crate) struct ImportedObject {
     pub(crate) block: Option<ResourceBlock>,
     /// The properties to write to the template.
     pub(crate) included: BTreeMap<String, Source>,
-    /// Properties that the generated template sets, although the user may never have set them.
-    /// Their values in the state may just be the provider's defaults.
+    /// Properties that were copied from the state into the generated template, but whose values may
+    /// be provider defaults rather than user settings.
     pub(crate) possible_defaults: BTreeSet<String>,
 }
 
@@ -58,7 +58,7 @@ pub(crate) enum Source {
     Configuration,
     State(Extent),
     /// Use the value from the `.tf` files, even though applying it will change the object. This is
-    /// the last resort, after the value from the state also showed a change in a preview.
+    /// the last resort, if the value from the state would change the object too.
     PendingChange,
 }
 

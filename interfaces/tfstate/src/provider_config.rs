@@ -1,5 +1,5 @@
-//! Generates the template's provider configuration, in which secrets and unavailable values are
-//! hidden parameters.
+//! Generates the template's provider configuration. Secrets, and values that cannot be evaluated,
+//! are replaced with references to hidden template parameters.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,13 +52,13 @@ fn terraform_name(provider: &Provider) -> String {
     }
 }
 
-/// Builds the entry for a provider in the generated template's `providers` section. `user` is any
-/// imported object that uses the provider.
+/// Builds the entry for a provider in the generated template's `providers` section. The provider's
+/// source, version and schema are taken from `user`, which can be any of its imported objects.
 ///
 /// # Errors
 ///
-/// Returns an error if a block nested in Terraform's `provider` block cannot be evaluated. Without
-/// that block, the provider might use a different account.
+/// Returns an error if a block nested in Terraform's `provider` block cannot be evaluated. Omitting
+/// such a block (for example, `assume_role`) could make the provider use the wrong account.
 pub(crate) fn provider_entry(
     name: &str,
     user: &ImportedObject,
@@ -86,9 +86,8 @@ pub(crate) fn provider_entry(
             Ok(traced) => {
                 let mut writer = Writer::new(targets, Some(&[]), &mut generated.secrets);
                 writer.is_secret_name = is_credential;
-                // This provider setting comes from another resource, but the template gets only its
-                // current value. Put the value in a hidden parameter, so that the user can update
-                // it later.
+                // A provider setting that refers to another resource is imported as a fixed value.
+                // Put the value in a hidden parameter, so that the user can update it later.
                 let is_copy = !matches!(traced.origin, Origin::Constant);
                 generated.notes.extend(is_copy.then(|| {
                     format!(

@@ -137,7 +137,7 @@ fn objects(
     }
 }
 
-/// Drops the unset attributes of the objects in a value.
+/// Returns a copy of `value` with unset object attributes removed, recursively.
 fn plain(of: &Type, value: &Json, extent: Extent) -> Json {
     match (of, value) {
         (Type::List(each) | Type::Set(each), Json::Array(items)) => {

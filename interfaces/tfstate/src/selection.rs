@@ -2,8 +2,8 @@
 //! value comes from.
 //!
 //! Values from the `.tf` files are preferred, because the state may hold only a normalized form or
-//! a digest. The state is the fallback if the files are unavailable, or if a preview shows that
-//! their value was never applied.
+//! a digest. The state is the fallback if the files are unavailable, or if a preview shows that the
+//! configured value would change the object.
 
 use anneal_hcl_compile::trace::Traced;
 use anneal_terraform::schema::Schema;
@@ -17,9 +17,10 @@ impl ImportedObject {
     /// Makes the initial choice of properties for the generated template: the arguments set in the
     /// `.tf` files, plus all required attributes.
     ///
-    /// Without the `.tf` source, also includes optional attributes that the provider could have
-    /// computed. The user may have set such an attribute. Omitting it would go unnoticed in a
-    /// preview, but would change the value when the object is next replaced.
+    /// An optional, computed attribute can be set by either the user or the provider. Without the
+    /// `.tf` files, the two cases look the same, so such attributes are included too. Omitting a
+    /// user's value would not show in a preview, but the value would be lost when the object is
+    /// next replaced.
     pub(crate) fn select(&mut self) {
         let schema = self.schema.clone();
         for name in schema
@@ -76,7 +77,8 @@ impl ImportedObject {
         attribute.is_some_and(|it| it.write_only)
     }
 
-    /// Returns whether the state has a value for `name` that a template can set.
+    /// Returns whether `name` is a writable attribute or block, and has a non-null value in the
+    /// state.
     fn is_settable(&self, name: &str) -> bool {
         let block = &self.schema.block;
         let attribute = block.attributes.get(name);
@@ -120,8 +122,8 @@ impl ImportedObject {
         changed
     }
 
-    /// Adds every non-empty attribute from the state to the generated template. This is a fallback
-    /// for a provider that rejects the resource with fewer properties. Returns `true` if any
+    /// Adds every non-empty attribute from the state to the generated template. Used as a fallback
+    /// if the initial set of properties fails the provider's validation. Returns `true` if any
     /// property was added.
     pub(crate) fn include_all(&mut self) -> bool {
         let values = self.values.iter();
@@ -132,14 +134,15 @@ impl ImportedObject {
         self.reconsider(&missing)
     }
 
-    /// Reacts to a provider's validation errors for `properties` by changing which properties the
-    /// generated template sets, or their values. Returns `false` if no adjustment is left to try.
+    /// Adjusts the generated template after the provider rejected `properties`. May remove a
+    /// property, add properties, or try different values. Returns `false` if no adjustment is left
+    /// to try.
     pub(crate) fn correct_rejected(&mut self, mut properties: Vec<String>) -> bool {
         properties.sort();
         properties.dedup();
         // The state may hold attributes that a user cannot set together, such as `name` and
-        // `name_prefix`. So first remove a rejected property whose value the provider may have
-        // chosen itself.
+        // `name_prefix`. If any of `properties` may be just a provider default, try removing that
+        // property first.
         let mut computed = properties.iter().rev();
         if let Some(name) = computed.find(|name| self.possible_defaults.contains(*name)) {
             self.possible_defaults.remove(name);

@@ -17,8 +17,8 @@ use crate::object::{ImportedObject, Source};
 use crate::provider_config::{provider_entry, provider_names};
 use crate::{ADDRESS_KEY, notes, recorded};
 
-/// Placeholder key that marks the properties that may be provider defaults. After the template is
-/// serialized, this key is replaced with a YAML comment.
+/// A placeholder key that is replaced with `DEFAULTS_COMMENT` after the template is serialized. The
+/// key precedes the properties whose values may be provider defaults.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
 const DEFAULTS_COMMENT: &str = "# The properties below can be removed without changing the plan.";
 
@@ -107,7 +107,7 @@ fn write_only_properties(
 }
 
 /// Adds the properties selected for `object` to the template's `entries`. Properties whose values
-/// may only be provider defaults are grouped at the end.
+/// might be provider defaults are grouped at the end.
 fn properties(
     object: &ImportedObject,
     targets: &Targets<'_>,
@@ -240,8 +240,8 @@ fn outputs(
     outputs
 }
 
-/// Returns `true` if `traced` refers to another resource's attribute, and Anneal hides that
-/// attribute in output because the provider's schema declares secrets in it.
+/// Returns `true` if `traced` refers to an attribute that Anneal masks in output. An attribute is
+/// masked if the provider's schema marks any part of it as sensitive.
 fn is_masked(traced: &Traced, targets: &Targets<'_>) -> bool {
     let Origin::Reference(address, steps) = &traced.origin else {
         return false;

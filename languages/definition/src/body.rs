@@ -49,8 +49,8 @@ pub const GET_RESOURCE: &str = "get_resource";
 /// Name of an internal property that Anneal adds to every resource compiled from `.tf` files.
 pub const TERRAFORM_PROPERTY: &str = "$terraform";
 
-/// Name of an internal attribute of Terraform resources. For each attribute whose schema allows any
-/// type, this map records the type of the actual value.
+/// Name of an internal attribute of Terraform resources. Its value maps each dynamically typed
+/// attribute to that attribute's actual type.
 pub const TYPES_ATTRIBUTE: &str = "$types";
 
 /// Looks up a template function, such as `get_attr`, by name. An encoded definition stores only
@@ -153,17 +153,19 @@ pub fn resource_depth(properties: &Entries) -> usize {
         .unwrap_or_default()
 }
 
-/// Returns the nesting depth of a body with this provider configuration.
+/// Returns the JSON nesting depth of a provider configuration, including the two levels that
+/// enclose it in an encoded definition.
 pub fn provider_depth(config: &Value) -> usize {
     2 + encoded_depth(config)
 }
 
-/// Returns the nesting depth of an output body with this value.
+/// Returns the JSON nesting depth of an output's value, including the level that encloses it in the
+/// encoded output.
 pub fn output_depth(value: &Value) -> usize {
     1 + encoded_depth(value)
 }
 
-/// Returns the nesting depth that a value has once encoded.
+/// Returns the nesting depth of the JSON encoding of `value`.
 pub fn encoded_depth(value: &Value) -> usize {
     match value {
         Value::List(items) => 1 + items.iter().map(encoded_depth).max().unwrap_or_default(),

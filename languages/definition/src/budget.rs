@@ -100,7 +100,8 @@ struct Usage {
     exhausted: Option<Exhausted>,
 }
 
-/// Usage counters that are released when the current compilation or evaluation returns.
+/// Usage counters that are reset to their previous values when the current compilation or
+/// evaluation returns.
 #[derive(Clone, Copy, Debug, Default)]
 struct LiveUsage {
     bytes: usize,
@@ -197,8 +198,8 @@ pub type ChargeResult = Result<(), Exhausted>;
 /// Runs `job`, such as a compilation, and charges its work to the current thread's budget. If the
 /// thread has no budget, creates a budget from `limits`.
 ///
-/// When `job` returns, the memory and resources that it used no longer count against the budget.
-/// The steps that it spent still count.
+/// When `job` returns, the counters for memory and for template resources are reset to their
+/// previous values. Spent steps are not refunded.
 pub fn metered<T>(limits: &Limits, job: impl FnOnce() -> T) -> T {
     let Some(budget) = with_current(Budget::clone) else {
         return Budget::new(limits).run(|| metered(limits, job));
@@ -230,7 +231,7 @@ pub fn spend(steps: usize) -> ChargeResult {
     })
 }
 
-/// Charges the steps for copying or scanning `bytes`.
+/// Deducts the cost of copying or scanning `bytes` bytes from the current thread's work budget.
 pub fn spend_bytes(bytes: usize) -> ChargeResult {
     spend(1 + bytes / BYTES_PER_STEP)
 }

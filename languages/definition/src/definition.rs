@@ -75,11 +75,11 @@ pub struct CustomCheck {
     pub value: Json,
     /// Whether the value must be masked in all output.
     pub hidden: bool,
-    /// A problem that points at the constraint's declaration in the template. Used to report that
-    /// the constraint's name is unknown.
+    /// The diagnostic to report if the constraint's name is unknown. Its source location is the
+    /// constraint's declaration.
     pub declared: Problem,
-    /// A problem that points at the place where the parameter's value was given. Used to report
-    /// that the value violates the constraint.
+    /// The diagnostic to report if the value violates the constraint. Its source location is where
+    /// the parameter's value was set.
     pub given: Problem,
 }
 
@@ -87,8 +87,8 @@ pub struct CustomCheck {
 /// outputs. Each resource is stored separately.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct Head {
-    /// The template's version, description, parameter schema and groups, conditions and outputs, as
-    /// normalized JSON.
+    /// The template's version, description, parameter schema, parameter groups, conditions and
+    /// outputs, as normalized JSON.
     pub text: String,
     /// Files that the outputs include; sorted by path.
     pub files: Vec<FileContent>,
@@ -100,7 +100,7 @@ pub struct Head {
 /// Returns the template's language, given the JSON text of its [`Head`]. Returns `None` for a Heat
 /// Orchestration Template (HOT), which has no `language` field.
 pub fn head_language(text: &str) -> Option<String> {
-    // If present, `language` is the first key. Checking the prefix avoids parsing the whole head,
+    // If present, `language` is the first key. Checking the prefix avoids parsing all of `text`,
     // which can be large.
     let rest = text.strip_prefix("{\"language\":")?;
     let mut strings = serde_json::Deserializer::from_str(rest).into_iter::<String>();
@@ -169,7 +169,8 @@ pub struct Definition {
 pub struct Reference {
     /// The name of the referenced resource.
     pub resource: String,
-    /// The referenced attribute, or `None` for the reference id.
+    /// The referenced attribute, or `None` for a reference to the resource's id, as with
+    /// `get_resource`.
     pub attribute: Option<String>,
 }
 

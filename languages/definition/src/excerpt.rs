@@ -12,7 +12,7 @@ pub struct SourceLayout<'t> {
     pub prefix: &'t str,
     /// The resources in source order. No text lies between two entries.
     pub entries: Vec<SourceEntry<'t>>,
-    /// The text after the last entry.
+    /// The template's text after the last resource.
     pub suffix: &'t str,
     /// The template sections, other than `resources`, that can affect how any resource compiles.
     /// Each is a slice of `prefix` or `suffix`.
@@ -22,8 +22,8 @@ pub struct SourceLayout<'t> {
     /// An omitted resource is replaced by whitespace. Without this marker, the parser could read
     /// that whitespace as part of the preceding value.
     pub gap_marker: &'static str,
-    /// Minimum length of the source after resources were left out. A shorter text is padded,
-    /// because the parser may treat short documents differently.
+    /// Minimum length of an excerpt, which is the template's source with some resources omitted. A
+    /// shorter excerpt is padded, because the parser may treat short documents differently.
     pub min_excerpt_bytes: usize,
 }
 
@@ -65,10 +65,11 @@ impl SourceLayout<'_> {
         text
     }
 
-    /// Verifies that this layout split the source correctly.
+    /// Verifies that the parser found the resources that this layout predicts, with the same names
+    /// and positions.
     ///
-    /// `included` lists the entries that were passed to the parser, and `keys` yields the resources
-    /// that the parser found. Returns whether their names and positions are identical.
+    /// `included` holds the indexes of the entries that were passed to the parser. `keys` yields
+    /// the resources that the parser found.
     pub fn matches<'k>(
         &self,
         included: &[usize],
@@ -130,6 +131,7 @@ pub trait ExcerptContext {
     /// Marks the resource at `position` to be recompiled every time, even if its source is
     /// unchanged.
     ///
-    /// Called when compiling the resource looked up a name that is not among its dependencies.
+    /// The compiler calls this method if the resource uses a name that is not tracked as one of its
+    /// dependencies.
     fn pin(&self, position: Position);
 }

@@ -86,8 +86,8 @@ pub trait Evaluator: Send + Sync {
 /// identified by the digest of its body. The default methods suit a language without nested
 /// templates or groups.
 pub trait Frontend: Evaluator {
-    /// Compiles a complete template. When a stack is updated, `deployed` tells the compiler which
-    /// resources its groups currently contain.
+    /// Compiles a complete template. For a stack update, `deployed` provides the current contents
+    /// of the stack's resource groups.
     ///
     /// # Errors
     ///
@@ -177,8 +177,8 @@ pub trait Frontend: Evaluator {
     /// credentials. Copies them from the current parameters, `present`, into the restored
     /// parameters, `values`.
     ///
-    /// The other arguments describe the restored revision. `texts` holds its template without
-    /// resources, and its environment. `has_resource` tells whether it declares a resource.
+    /// `texts` is `[template, environment]` for the restored revision. That template omits the
+    /// `resources` section, so `has_resource` reports whether a given resource is declared.
     fn keep_across_rollback(
         &self,
         values: &mut ParameterValues,
@@ -210,12 +210,12 @@ pub trait Frontend: Evaluator {
         0
     }
 
-    /// Records that a nested template or group could not be expanded into resources with its latest
-    /// property values.
+    /// Returns a copy of `body`, the encoded definition of a nested template or group, that makes
+    /// the resource fail with the message `why`. Returns `None` if `body` defines an ordinary
+    /// resource.
     ///
-    /// Returns a copy of the encoded definition `body` that carries the error message `why`. The
-    /// resource fails with that message until its contents are up to date. Returns `None` for any
-    /// other kind of resource.
+    /// Used when a property that is computed from other resources, such as `count`, has an invalid
+    /// value. The failure lasts until the nested resources match the current property values.
     fn refusing(&self, _body: &[u8], _why: &str) -> Option<Vec<u8>> {
         None
     }

@@ -19,8 +19,10 @@ pub struct Incremental {
     /// omitted; everything else is the same as after a full compilation.
     pub compiled: Compiled,
     /// Sorted names of the resources that were removed from the template since the previous
-    /// compilation. `None` if no resource was skipped, in which case `compiled` has the complete
-    /// list.
+    /// compilation.
+    ///
+    /// This list is needed when `compiled` omits unchanged resources, because absence then does not
+    /// imply removal. `None` if `compiled` contains every resource of the template.
     pub removed: Option<Vec<String>>,
     /// Data that lets the next compilation recognize and skip unchanged resources. `None` if the
     /// next compilation cannot skip any.

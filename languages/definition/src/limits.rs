@@ -32,8 +32,8 @@ pub struct Limits {
     /// included files, parameters, attributes and function results. Without this limit, a short
     /// template could include a large file thousands of times.
     pub gathered_bytes: usize,
-    /// Maximum length of a list returned by a function. `repeat` multiplies the lengths of its
-    /// inputs.
+    /// Maximum length of a list returned by a function. For example, `repeat` builds a Cartesian
+    /// product, so short inputs can produce a huge list.
     pub list_items: usize,
     /// Maximum number of steps spent on finding implicit dependencies. Each dependency found counts
     /// as a step.

@@ -18,8 +18,8 @@ pub fn sort_topologically(
     match build_graph(resources, &by_name).order() {
         Ok(ranks) => {
             let mut order: Vec<usize> = ranks.into_iter().map(|rank| by_name[rank]).collect();
-            // Move the resources without a definition to the end. The topological order does not
-            // put them there, because they have no dependencies.
+            // Resources without a definition have no dependencies, so the topological sort may
+            // place them anywhere. Move them to the end.
             order.sort_by_key(|at| resources[*at].definition.is_none());
             permute(resources, &order);
             Ok(())

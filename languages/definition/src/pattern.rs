@@ -16,8 +16,8 @@ use crate::budget;
 const MAX_BACKTRACK_STEPS: usize = 10_000;
 /// Maximum input size for a backtracking pattern, in bytes. Each step may scan the whole input.
 const MAX_INPUT_BYTES: usize = 1 << 10;
-/// Maximum size of a backtracking pattern, in bytes. Each part of such a pattern is compiled
-/// separately.
+/// Maximum length of a pattern that needs backtracking, in bytes. Each part of such a pattern
+/// compiles to a separate automaton, so a long pattern is expensive.
 const MAX_PATTERN_BYTES: usize = 1 << 10;
 /// `fancy_regex` compiles each part of a pattern that needs no backtracking to a separate
 /// automaton. This is the maximum size of each automaton, in bytes. `MAX_INSTRUCTIONS` limits the
@@ -28,9 +28,10 @@ const MAX_INSTRUCTIONS: usize = 20_000;
 const BACKTRACKING_BYTES: usize = 16 << 10;
 /// Cost of matching a backtracking pattern, in steps of the work budget per byte of input.
 const BACKTRACKING_STEPS: usize = 16;
-/// A pattern that is too large to compile is retried with loop counters for its repetitions. This
-/// constant is the maximum pattern length for that retry, measured with repetitions written out:
-/// `a{3}` counts as `aaa`.
+/// Maximum length of a pattern with its repetitions written out, in bytes: `a{3}` counts as `aaa`.
+///
+/// Applies only to a pattern that is too large to compile normally. Within this limit, such a
+/// pattern is compiled again with `Repetitions::Counted`.
 const MAX_UNROLLED_BYTES: usize = 1 << 20;
 
 /// Compiles an unanchored pattern without look-around or back-references. Also returns the number
@@ -73,7 +74,7 @@ pub enum Pattern {
 }
 
 impl Pattern {
-    /// Compiles a pattern, or returns it from the cache of the current budget.
+    /// Compiles a pattern. Results are cached for the lifetime of the current thread's `Budget`.
     pub fn compile(pattern: &str) -> Result<Arc<Self>, String> {
         budget::spend_bytes(pattern.len())?;
         let cached = with_patterns(|cache| cache.whole.get(pattern).cloned());

@@ -37,8 +37,8 @@ pub struct Problem {
     pub column: u32,
     /// The path of the field, such as `resources.web.properties.port`.
     pub path: String,
-    /// The enclosing resources of a problem in a nested template, such as
-    /// `resources.web<page.yaml>`. Empty in the root template.
+    /// The path from the root template to the nested template that contains the problem, such as
+    /// `resources.web<page.yaml>`. Empty for a problem in the root template.
     pub within: String,
     /// The message, without the position and the suggestion.
     pub message: String,
@@ -97,12 +97,12 @@ impl fmt::Display for Problems {
 
 impl std::error::Error for Problems {}
 
-/// For each problem that can be shown to the user, the collector buffers this many. Problems are
-/// not found in source order, so the collector keeps extra problems, sorts them and shows the
+/// Size of the problem buffer, as a multiple of the number of problems shown to the user. Problems
+/// are not found in source order, so the collector keeps extra problems, sorts them and shows the
 /// earliest.
 const BUFFERED_PER_LISTED: usize = 10;
-/// Stop computing spelling suggestions once `listed * SUGGESTED_PER_LISTED` problems are buffered,
-/// where `listed` is the number shown to the user. Each suggestion can take several milliseconds.
+/// Maximum number of problems that get a spelling suggestion, as a multiple of the number of
+/// problems shown to the user. Each suggestion can take several milliseconds.
 const SUGGESTED_PER_LISTED: usize = 2;
 /// Maximum number of candidates compared for a suggestion. The search is linear, and a stack can
 /// have 10^6 names.
@@ -131,8 +131,7 @@ pub struct Collector {
     within: String,
     /// The error reported when the budget ran out. Any later problems are side effects of it.
     over_budget: Option<Problem>,
-    /// Whether `blame_cycle` has already added a cycle of template includes to the message of
-    /// `over_budget`.
+    /// Whether the `over_budget` error already mentions an include cycle. Set by `blame_cycle`.
     names_cycle: bool,
 }
 
@@ -156,7 +155,7 @@ pub struct Checkpoint {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct WithdrawnError {
     source: usize,
-    /// The error as it was first reported.
+    /// The error that was removed from the collector.
     pub problem: Problem,
 }
 
@@ -174,8 +173,8 @@ impl Collector {
         }
     }
 
-    /// Attributes subsequent problems to the nested template of `resource`. Returns the previous
-    /// context, to be passed to [`Self::leave`].
+    /// Enters the nested template of `resource`, so that subsequent problems include that resource
+    /// in their location. Returns the previous context, to be passed to [`Self::leave`].
     pub fn enter(&mut self, resource: &str) -> String {
         let dot = if self.within.is_empty() { "" } else { "." };
         let inner = format!("{}{dot}{resource}", self.within);
@@ -203,8 +202,8 @@ impl Collector {
         SourceId(self.sources.len() - 1)
     }
 
-    /// Returns whether the buffer has room for the problem that was just counted. Errors and
-    /// warnings have separate allowances, so that warnings never displace an error.
+    /// Returns whether the buffer has room for a new problem. The caller must increment `errors` or
+    /// `warnings` first. The two have separate limits, so that warnings never displace an error.
     fn has_room(&self, severity: Severity) -> bool {
         let count = match severity {
             Severity::Error => self.errors,
@@ -213,7 +212,8 @@ impl Collector {
         count <= self.listed * BUFFERED_PER_LISTED
     }
 
-    /// Returns the current state, for [`Self::withdraw`].
+    /// Marks the current end of the problem list, so that [`Self::withdraw`] can remove the errors
+    /// reported after this point.
     pub fn checkpoint(&self) -> Checkpoint {
         Checkpoint {
             buffered: self.buffered.len(),
@@ -234,14 +234,14 @@ impl Collector {
         let errors = errors.map(|(source, problem)| WithdrawnError { source, problem });
         let errors: Vec<_> = errors.collect();
         if errors.is_empty() {
-            // Nothing could be withdrawn, because the buffer was full when these errors occurred.
-            // The caller cannot report them again later, so restore the error count.
+            // The buffer was full, so these errors were counted but not stored. They cannot be
+            // handed to the caller and would be lost, so keep counting them in `self.errors`.
             self.errors += count;
         }
         errors
     }
 
-    /// Adds an error that `withdraw` removed back to the collector.
+    /// Reports an error again after `withdraw` removed it.
     pub fn restore(&mut self, error: &WithdrawnError) -> Reported {
         self.push_withdrawn(error, error.problem.message.clone(), Severity::Error);
         Reported
@@ -374,7 +374,8 @@ impl Collector {
         self.buffered.push((source.0, problem));
     }
 
-    /// Counts an error whose cause has been reported already.
+    /// Increments the error count without adding a message, because the cause has already been
+    /// reported.
     pub fn repeat_error(&mut self) {
         self.errors += 1;
     }
@@ -505,11 +506,13 @@ fn to_half_width(c: char) -> char {
 }
 
 /// Returns the Jaro-Winkler similarity of two names. A short word with a single typo scores at
-/// least the suggestion threshold. Type names are compared segment by segment and get the lowest
-/// score, so that `OS::Heat::Stack` does not suggest `OS::Heat::None`.
+/// least the suggestion threshold.
+///
+/// Type names are split at `::`, and the least similar pair of segments determines the score.
+/// Otherwise, the shared prefix would make `OS::Heat::None` a suggestion for `OS::Heat::Stack`.
 fn similarity(word: &str, candidate: &str) -> f64 {
-    /// Minimum length of a word for which every candidate within a single edit counts as similar.
-    /// Shorter words would match too many candidates.
+    /// A candidate that differs by one edit always counts as similar, provided that the word has at
+    /// least this length. Shorter words would match too many candidates.
     const MIN_LENGTH: usize = 3;
     if let (Some((family, word)), Some((other, candidate))) =
         (word.rsplit_once("::"), candidate.rsplit_once("::"))

@@ -5,7 +5,8 @@ use std::fmt;
 
 use crate::budget::Exhausted;
 
-/// Maximum length of an argument, in bytes. Problems travel in a gRPC header of limited size.
+/// Maximum length of a value in `Problem::arguments`, in bytes. Problems are sent to the client in
+/// a gRPC header, which has a size limit.
 const ARGUMENT_BYTES: usize = 4 << 10;
 
 macro_rules! problem_codes {
@@ -129,7 +130,7 @@ impl ProblemCode {
         }
     }
 
-    /// Starts a message with this code.
+    /// Creates a `ProblemMessage` from this code and `text`.
     pub fn message(self, text: impl Into<String>) -> ProblemMessage {
         ProblemMessage {
             code: Some(self),

@@ -10,8 +10,8 @@ use crate::evaluation::EvaluateError;
 /// Prefix of the hidden parameters that store provider secrets.
 pub const PREFIX: &str = "$provider.";
 
-/// A key stored alongside a provider's secrets. Its value identifies the plugin that was selected
-/// to run the provider.
+/// A reserved JSON key in a provider's stored secrets. Its value identifies the plugin binary that
+/// was selected for the provider.
 pub const PLUGIN_KEY: &str = "$program";
 
 /// The value of [`PLUGIN_KEY`] for the built-in provider, whose resource types (such as
@@ -89,7 +89,7 @@ pub struct ProviderConfig {
     /// The constant, non-secret part of the configuration.
     pub public: Json,
     computed: Option<Vec<u8>>,
-    /// The name of the hidden parameter that holds the secret part.
+    /// The name of the hidden stack parameter that holds this provider's secret settings.
     secrets: Option<String>,
 }
 
@@ -109,10 +109,12 @@ impl ProviderConfig {
         }))
     }
 
-    /// Returns the provider settings that are computed from resources, excluding secret settings.
-    /// Pass the bytes to [`crate::Evaluator::evaluate_output`] to get their values.
+    /// Returns the encoded expressions of the provider settings that reference resources, or `None`
+    /// if no setting does. Pass the bytes to [`crate::Evaluator::evaluate_output`] to get their
+    /// values.
     ///
-    /// Returns `None` only if no setting, secret or not, references a resource.
+    /// Secret settings are left out of the bytes. If only secret settings reference resources, the
+    /// result is still `Some`.
     pub fn computed(&self) -> Option<&[u8]> {
         self.computed.as_deref()
     }
@@ -133,9 +135,10 @@ impl ProviderConfig {
         whole
     }
 
-    /// Returns the provider's name in the template's `providers` section. The name is parsed from
-    /// the name of the parameter that holds the provider's secrets, so the result is `None` without
-    /// such a parameter. Terraform providers always have that parameter.
+    /// Returns the provider's name in the template's `providers` section.
+    ///
+    /// The name is extracted from `self.secrets`, which has the form `{PREFIX}{name}.{digest}`.
+    /// Returns `None` if that field is unset, which never happens for a Terraform provider.
     pub fn name(&self) -> Option<&str> {
         let (name, _digest) = self
             .secrets
@@ -169,8 +172,8 @@ pub fn selected_plugin<'a>(values: &'a ParameterValues, source: &str) -> Option<
         let of = plugin.get("source").and_then(Json::as_str);
         of.is_some_and(|of| short_address(of) == source)
     };
-    // The selected plugin is stored next to each provider's secrets. Secrets of earlier revisions
-    // are retained, so several entries may match. Prefer an entry of the current revision.
+    // Several entries may name a plugin for `source`, because entries from earlier revisions are
+    // retained. Prefer an entry of the current revision.
     let found = plugins
         .filter(matches_source)
         .min_by_key(|(is_retained, _)| *is_retained);
@@ -185,8 +188,10 @@ pub fn short_address(source: &str) -> String {
 }
 
 /// Copies provider secrets from the previous revision's parameters (`before`) to the new parameters
-/// (`values`). Deleting an old object may still require its old credentials. Each copy has `given`
-/// set, to distinguish it from a currently declared secret.
+/// (`values`). Deleting an old object may still require its old credentials.
+///
+/// For provider secrets, the `given` flag is repurposed to mean "retained from an earlier
+/// revision". The flag is set on each copy.
 ///
 /// Set `all_current` if every existing object matches the previous revision. Secrets from even
 /// older revisions can then be dropped.
@@ -201,8 +206,8 @@ pub fn keep_provider_secrets(
             .filter(|(_, value)| !value.given)
             .map(|(name, _)| name)
     }
-    // Resubmitting an identical template must not change the stack's parameters. Old secrets are
-    // therefore dropped only when the set of declared secrets changes anyway.
+    // Dropping old secrets changes the stack's parameters, but resubmitting an identical template
+    // must be a no-op. Therefore drop them only when the set of declared secrets changes anyway.
     let drop_retained = all_current && !declared(values).eq(declared(before));
     let earlier = before.iter().filter(|(name, _)| name.starts_with(PREFIX));
     for (name, value) in earlier.filter(|(_, value)| !(drop_retained && value.given)) {

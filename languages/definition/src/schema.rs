@@ -96,9 +96,9 @@ pub struct TypeSchema {
 
 /// A rule that adds dependencies between resources with matching properties.
 ///
-/// The value at path `own` in a resource is compared with the value at path `others` in each
-/// resource of type `type_name`. If they match, the former resource depends on the latter. Values
-/// match if they are the same string or reference the same resource.
+/// Let A be a resource whose type declares this rule, and B any resource of type `type_name`. A
+/// depends on B if A's value at path `own` matches B's value at path `others`. Values match if they
+/// are the same string or reference the same resource.
 ///
 /// A path starts with a property name. `a.b` selects a map key, `a[].b` selects the key in each
 /// list item, and `a|b` selects the first key that is present. `a>b` follows the `get_resource` at
@@ -107,10 +107,10 @@ pub struct TypeSchema {
 pub struct ComesAfter {
     /// The type of the dependency.
     pub type_name: String,
-    /// The path of the property to compare in the dependent resource, whose type declares this
-    /// rule.
+    /// A property path in the dependent resource. Its value is compared with the value at `others`.
     pub own: String,
-    /// The path of the property to compare in the resource that would become the dependency.
+    /// A property path in the resources of type `type_name`. Its value is compared with the value
+    /// at `own`.
     pub others: String,
 }
 
@@ -142,8 +142,9 @@ pub struct PropertySchema {
     /// Whether an unquoted literal is used as its source text instead of its YAML value, so that
     /// `mode: 0644` is `"0644"` and not 420. Requires [`Kind::String`] in `kinds`.
     pub as_written: bool,
-    /// The attribute to use instead of the id when this property is set with `get_resource`.
-    /// Ignored if the referenced resource has no such attribute.
+    /// `get_resource` normally yields the id of the referenced resource. In this property,
+    /// `get_resource` yields the named attribute instead, if the referenced resource has that
+    /// attribute.
     pub reference_attribute: Option<String>,
     /// The error message for a property that is recognized but not supported.
     pub unsupported: Option<String>,

@@ -30,7 +30,7 @@ pub fn is_record(name: &str) -> bool {
     name.starts_with(RECORD_PREFIX) || name.starts_with(SECRETS_PREFIX)
 }
 
-/// The outputs of another stack that the stack being compiled reads, by output name.
+/// The outputs of a `SourceStack`, by name.
 pub type SourceOutputs = BTreeMap<String, SourceOutput>;
 
 /// An output of another stack: either the value, or the reason why the user cannot read it.
@@ -54,8 +54,8 @@ pub struct OutputValue {
     pub is_sensitive: bool,
 }
 
-/// Another stack whose outputs the stack being compiled can read. Tracks which outputs have been
-/// used so far.
+/// A stack that supplies outputs to another stack, called the consumer. Tracks which outputs are
+/// read while the consumer is compiled.
 #[derive(Debug)]
 pub struct SourceStack {
     pub namespace: String,
@@ -63,8 +63,8 @@ pub struct SourceStack {
     pub id: u64,
     outputs: SourceOutputs,
     used: RefCell<BTreeSet<String>>,
-    /// Whether the reading stack uses the whole map of outputs. If so, an added output also counts
-    /// as a change.
+    /// Whether the whole map of outputs was read, as opposed to individual outputs. If so, an added
+    /// output also counts as a change.
     uses_all: Cell<bool>,
 }
 
@@ -109,8 +109,8 @@ impl SourceStack {
         }
     }
 
-    /// Records that all outputs of this stack are being read. Returns a warning if the user is not
-    /// allowed to read some sensitive outputs.
+    /// Marks every output as used, for an expression that reads the whole map of outputs. Returns a
+    /// warning if the user is not allowed to read some sensitive outputs.
     ///
     /// # Errors
     ///
@@ -135,18 +135,18 @@ impl SourceStack {
         }))
     }
 
-    /// Returns whether the stack being compiled has read this stack's output `name`, either by name
-    /// or by reading all outputs. [`Self::changes`] ignores outputs that were not read.
+    /// Returns whether the output `name` has been read, individually or as part of the whole map.
+    /// [`Self::changes`] ignores outputs that were not read.
     pub fn is_used(&self, name: &str) -> bool {
         self.uses_all.get() || self.used.borrow().contains(name)
     }
 
-    /// Checks whether the outputs read from this stack differ from its `current` outputs. Returns
-    /// the names of the changed outputs, or `None` if nothing changed. An unavailable output counts
-    /// as unchanged.
+    /// Compares the outputs that were read earlier with their `current` values. Returns the names
+    /// of the changed outputs, or `None` if nothing changed. An unavailable output counts as
+    /// unchanged.
     ///
-    /// If all outputs were read, a new output also counts as a change, but its name is not listed.
-    /// Users of the consuming stack may not be allowed to see this stack.
+    /// If all outputs were read, a new output also counts as a change. Its name is omitted, to
+    /// avoid revealing it to users who have no access to the source stack.
     pub fn changes(&self, current: &SourceOutputs) -> Option<Vec<String>> {
         let is_changed = |name: &&String| {
             let pair = (self.outputs.get(*name), current.get(*name));
@@ -218,16 +218,17 @@ impl SourceStack {
         })
     }
 
-    /// Loads the recorded outputs of every other stack that this stack has read. The records are
-    /// stored in this stack's parameters, `values`.
+    /// Loads all `SourceStack` records from `values`, the parameters of the stack that consumes
+    /// their outputs.
     pub fn load_all(values: &ParameterValues) -> impl Iterator<Item = Self> {
         let names = values.keys();
         names.filter_map(|name| Self::load(name.strip_prefix(RECORD_PREFIX)?, values))
     }
 }
 
-/// Returns the value and type of an output, for detecting changes. Returns `None` if the output is
-/// withheld or unavailable. A missing output is treated as null.
+/// Returns the value and type of an output, for detecting changes. An output that does not exist
+/// compares as null. Returns `None` if the output exists but cannot be read, so that no comparison
+/// is possible.
 fn comparable(output: Option<&SourceOutput>) -> Option<(&Json, &Json)> {
     match output {
         Some(SourceOutput::Known(it)) if !it.value.is_null() => Some((&it.value, &it.ty)),

@@ -32,9 +32,8 @@ pub(crate) fn with_language(body: &[u8]) -> Vec<u8> {
     [PREFIX, &body[1..]].concat()
 }
 
-/// Encodes all of `term`, including its constant parts, as a list of expression nodes. The list is
-/// the argument of the internal `hcl` function. Unlike plain JSON data, this encoding preserves the
-/// value's type.
+/// Encodes `term` as the `NODES` list of a stored expression, `{"$call":["hcl",NODES]}`. Even
+/// constants become nodes, which preserve type information that plain JSON would lose.
 pub(crate) fn encode_nodes(
     term: &Term,
     references: &mut BTreeSet<Reference>,
@@ -85,8 +84,8 @@ pub(crate) fn encode(term: &Term, references: &mut BTreeSet<Reference>) -> Resul
 struct Table<'a> {
     references: &'a mut BTreeSet<Reference>,
     nodes: Vec<Plain>,
-    /// The node index of each encoded term, by the term's memory address, so that a shared term is
-    /// visited once. Holding the term prevents its address from being reused.
+    /// Maps the memory address of each encoded term to its index in `nodes`, so that a shared term
+    /// is visited once. Holding the term prevents its address from being reused.
     by_identity: BTreeMap<usize, (usize, Term)>,
     /// The index of each node by its encoded bytes. Equal terms share a node, so the encoding is
     /// the same whether the source repeats an expression or reuses it.

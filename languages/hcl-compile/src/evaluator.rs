@@ -162,7 +162,7 @@ struct Run<'a> {
     missing: Option<Reference>,
 }
 
-/// A stored node, translated to an HCL expression.
+/// One node of an encoded expression, decoded back into an HCL syntax tree.
 struct Node {
     expr: Expr,
     /// A bit set of the enclosing `for` expressions whose loop variables this node uses. Bit N

@@ -1,11 +1,14 @@
-//! The stored description of late inputs: the values that a member evaluates from the stack's
-//! sources just before a provider call, because they must not be stored or because they expire.
+//! Late inputs are values that expire or must not be stored, such as temporary credentials. A
+//! cluster member evaluates them from the stack's `.tf` files just before each provider call.
 //!
-//! | late input | stored description |
-//! |---|---|
-//! | provider argument | a [`LateProvider`] under [`LATE_KEY`] in the hidden configuration |
-//! | write-only argument | its top-level name in [`LATE_MEMBER`] of the reserved property |
-//! | ephemeral value in a provisioner | an input whose resource starts with `$late/` |
+//! The compiled stack records where each value is needed:
+//!
+//! - Provider arguments are listed in a [`LateProvider`], which is stored with the provider's
+//!   secrets under [`LATE_KEY`].
+//! - Write-only arguments are listed by top-level name in the resource's `$terraform` property,
+//!   under [`LATE_MEMBER`].
+//! - An ephemeral value in a provisioner becomes a reference to a placeholder resource, whose name
+//!   starts with `$late/`.
 
 use std::collections::BTreeMap;
 
@@ -19,20 +22,21 @@ use serde_json::{Value as Json, json};
 
 use crate::data::to_plain;
 
-/// A name with two uses, both for inputs that are evaluated just before a provider call. In a
-/// provider's hidden configuration, this key holds the [`LateProvider`] that lists those inputs.
-/// The stack parameter of the same name holds data needed to evaluate them.
+/// The key in a provider's stored secrets that holds its [`LateProvider`].
+///
+/// Also the name of the stack parameter that holds the data needed to evaluate late inputs.
 pub const LATE_KEY: &str = "$late";
 
 /// A key in a resource's `$terraform` property. The key is present if the resource has inputs that
 /// are evaluated just before each provider call, such as write-only arguments.
 pub const LATE_MEMBER: &str = "late";
 
-/// Name prefix of the pseudo-resources that represent ephemeral values. An ephemeral value must not
-/// be stored, so a stored provisioner references an attribute of such a pseudo-resource instead.
+/// Name prefix of the placeholders for ephemeral values in a compiled provisioner. An ephemeral
+/// value must not be persisted, so the compiler replaces it with a reference to a fictitious
+/// resource, `$late/ADDRESS`.
 pub(crate) const VALUE_PREFIX: &str = "$late/";
 
-/// The attribute of a `$late/` pseudo-resource that holds the ephemeral value.
+/// The attribute name used in references to an ephemeral value's placeholder. See `VALUE_PREFIX`.
 pub(crate) const VALUE_ATTRIBUTE: &str = "value";
 
 /// The path to a nested value in a block's arguments: a sequence of attribute names, map keys and
@@ -48,8 +52,9 @@ pub struct LateProvider {
     /// Paths of the provider arguments that are ephemeral or were unknown at plan time. They are
     /// stored as null, so they must be evaluated before the provider can be called.
     pub required: Vec<LatePath>,
-    /// Paths of the credentials that come from data sources. These may expire, so they are read
-    /// again before provider calls. The values from the plan are stored as a fallback.
+    /// Paths of the provider arguments that hold credentials from data sources. Such credentials
+    /// may expire, so they are read again before provider calls. The values from the plan are
+    /// stored as a fallback.
     pub renewable: Vec<LatePath>,
 }
 
@@ -100,7 +105,8 @@ pub fn step_name(step: &Step) -> String {
     }
 }
 
-/// Converts a value to the JSON of properties and provider configurations.
+/// Converts an HCL value to the JSON representation used in resource properties and provider
+/// configurations.
 pub fn to_json(value: &Value) -> Json {
     to_plain(value).to_json()
 }
@@ -108,8 +114,8 @@ pub fn to_json(value: &Value) -> Json {
 /// A placeholder in a stored provisioner, which receives an ephemeral value when the provisioner
 /// runs.
 pub struct ProvisionerInput {
-    /// Where to insert the ephemeral value: the path from the stored `provisioners` list to this
-    /// input's `value` field.
+    /// Where to insert the ephemeral value in the `provisioners` JSON, such as `["0", "arguments",
+    /// "inputs", "2", "value"]`.
     pub path: LatePath,
     /// The address of the ephemeral resource. An ephemeral variable or output is addressed like a
     /// resource of type `var` or `output`.
@@ -118,7 +124,7 @@ pub struct ProvisionerInput {
 }
 
 impl ProvisionerInput {
-    /// Returns the ephemeral inputs in the value of `provisioners`.
+    /// Finds all placeholders for ephemeral values in a resource's compiled provisioners.
     pub fn find_all(provisioners: &Json) -> Vec<Self> {
         let mut found = Vec::new();
         for (position, provisioner) in provisioners.as_array().into_iter().flatten().enumerate() {
@@ -143,8 +149,8 @@ impl ProvisionerInput {
         found
     }
 
-    /// Encodes the ephemeral `value` as the JSON that fills this placeholder. If `is_type` is set,
-    /// encodes the value's type instead.
+    /// Returns the JSON to insert at `self.path`: the ephemeral `value`, or its type if `is_type`
+    /// is set.
     pub fn encode(&self, value: &Value) -> Json {
         match self.is_type {
             true => json!({ VALUE_ATTRIBUTE: encode_type(value.ty()) }),

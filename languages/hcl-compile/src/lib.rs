@@ -1,24 +1,29 @@
 //! Compiles a planned Terraform configuration to the definitions of a stack.
 //!
-//! [`compile`] evaluates each instance symbolically. Everything that does not depend on a managed
-//! resource is folded to a constant. Indexes, splats, `for` expressions and the functions that only
-//! rearrange values are resolved where the shape is known, so that
-//! `element(aws_subnet.a[*].id, count.index)` references a single instance. The remaining
-//! expressions are stored in the body, and [`HclEvaluator`] computes them later.
+//! [`compile`] partially evaluates the arguments of each resource instance, and encodes the result
+//! as the resource's *body*. An expression that does not depend on a managed resource becomes a
+//! constant. Other expressions are stored in the body, and [`HclEvaluator`] computes them during
+//! the apply.
 //!
-//! An element that an expression does not select is dropped, along with any error that the element
-//! could raise during the apply. A secret is always masked, but a constant next to the secret may
-//! stay visible where OpenTofu masks a whole result.
+//! If a collection's shape is known, indexes, splats, `for` expressions and functions that only
+//! rearrange values are resolved at compile time. For example, `element(aws_subnet.a[*].id,
+//! count.index)` becomes a reference to a single subnet. The unselected elements are dropped, so
+//! they cannot raise errors during the apply.
 //!
-//! Files and providers are not available to a stored body. A call that needs them uses the planned
-//! values of its arguments, and the block is deferred while those values are unknown.
+//! Secrets are always masked. However, if a result has both secret and constant parts, Anneal may
+//! show the constants even though OpenTofu would mask the whole result.
+//!
+//! A stored expression cannot read files or call providers. Functions that do so run at compile
+//! time, on the planned values of their arguments. If those values are unknown, the block is
+//! deferred to a later plan.
+//!
+//! # Encoding
 //!
 //! A body has the language-neutral encoding of [`anneal_definition::body`], with `"language":"hcl"`
-//! as its first member. Each remaining
-//! expression is a call `{"$call":["hcl",NODES]}`. A node is `[OPERATION,PARAMETER,OPERAND...]`,
-//! where each operand is the position of an earlier node, and the last node is the result. Equal
-//! nodes appear once. Bodies are stored and identified by their digest, so **the encoding of a node
-//! must never change**.
+//! as its first member. Each stored expression is a call `{"$call":["hcl",NODES]}`. A node is
+//! `[OPERATION,PARAMETER,OPERAND...]`, where each operand is the position of an earlier node, and
+//! the last node is the result. Equal nodes appear once. Bodies are stored and identified by their
+//! digest, so **the encoding of a node must never change**.
 //!
 //! This crate knows nothing about files, provider processes or the cluster.
 

@@ -10,8 +10,9 @@ use serde_json::{Value as Json, json};
 
 /// Metadata about a Terraform resource instance, for use by later plans.
 ///
-/// The record is stored in the resource's `Fragment`, so changing the record never causes a
-/// provider call. YAML templates use the same field for a resource's source text.
+/// The record is stored in `Fragment::text`, where a YAML template stores the resource's source.
+/// That field is not part of the resource's desired state, so changing the record never causes a
+/// provider call.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct InstanceRecord {
     /// The address of the provider instance, as in a state file.
@@ -97,7 +98,8 @@ impl InstanceRecord {
     }
 }
 
-/// Returns the value of [`InstanceRecord::sensitive`] for a planned object.
+/// Returns the paths of all sensitive values in `object`, in the format of
+/// [`InstanceRecord::sensitive`].
 pub(crate) fn sensitive_steps(object: &Value) -> Vec<Vec<Json>> {
     let paths = object
         .marked_paths()

@@ -138,8 +138,8 @@ const COMMAND_LINES: &[&str] = &[
     "token revoke a1b2c3d4",
     "token revoke nothing1",
     "whoami",
-    // These commands all fail. Successful output differs on every run and cannot be compared with a
-    // golden file, so the `tls` tests cover that case.
+    // Only failing `tls` commands are listed. Generated certificates are random and cannot be
+    // compared with a golden file, so the `tls` tests cover the success cases.
     "tls ca --dir stack.yaml",
     "tls member db.example",
     "tls client alice --role viewer",

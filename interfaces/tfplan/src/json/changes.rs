@@ -78,8 +78,10 @@ pub(super) fn output_change(json: &mut Json<'_>, change: &OutputChange) {
 }
 
 /// Writes the `actions`, `before`, `after` and `after_unknown` fields of a change in Terraform's
-/// JSON plan. `known_mask` is the literal JSON to write as `after_unknown` if no part of `after` is
-/// unknown.
+/// JSON plan.
+///
+/// `after_unknown` marks the unknown parts of `after`. If `after` is fully known, the field is set
+/// to the JSON text `known_mask`.
 fn transition(
     json: &mut Json<'_>,
     action: Action,

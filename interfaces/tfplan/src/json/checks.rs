@@ -23,11 +23,11 @@ pub(super) fn write(json: &mut Json<'_>, checks: &[CheckResult]) {
     });
 }
 
-/// Writes the `to_display` and `module` fields of a check's address, and returns the parsed
-/// address.
+/// Writes the `to_display` and `module` fields for the address of a checked object, and returns the
+/// parsed address.
 ///
-/// The resource address parser also works for other objects, because an address such as
-/// `module.a.var.b` has the same syntax.
+/// The object may be a resource, variable, output or `check` block. All are parsed as resource
+/// addresses, because `module.a.var.b` has the same syntax.
 fn address_fields(json: &mut Json<'_>, address: &str) -> Option<InstanceAddress> {
     json.key("to_display").string(address);
     let parsed: InstanceAddress = address.parse().ok()?;

@@ -16,9 +16,9 @@ use super::writer::Json;
 #[derive(Default)]
 pub(super) struct ProviderConfigs<'a> {
     entries: BTreeMap<String, (&'a ModuleNode, LocalProvider)>,
-    /// Maps a module's provider, such as `module.a:aws`, to the key of its entry in
-    /// `provider_config`. If the module inherits the provider, that is the parent's key, such as
-    /// `aws`.
+    /// Records which entry of the JSON plan's `provider_config` each module uses. For example,
+    /// `module.a:aws` maps to `aws` if the module inherits the root module's provider, and to
+    /// itself if the provider is not inherited.
     sources: BTreeMap<String, String>,
 }
 

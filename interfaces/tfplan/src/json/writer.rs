@@ -81,8 +81,8 @@ impl<'a> Json<'a> {
         self.next_item().push(open);
         self.needs_comma = false;
         content(self);
-        // Flush only if this object or array has content (`needs_comma`). The method `unless` may
-        // take back an empty container, which is impossible once the text has been flushed.
+        // Do not flush an empty object or array (`needs_comma` is `false`), because `Self::unless`
+        // may still need to remove it from the buffer.
         if self.needs_comma && self.buffer.len() >= CHUNK_BYTES {
             self.write_chunk();
         }

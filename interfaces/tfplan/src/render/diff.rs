@@ -17,7 +17,7 @@ pub(super) struct Diff<'a> {
     replace_paths: Vec<&'a [Step]>,
     /// The schema declares the value sensitive or write-only.
     pub(super) secret: bool,
-    /// The value was decoded from a JSON string.
+    /// Whether the compared values come from a JSON document embedded in a string.
     pub(super) in_json: bool,
 }
 
@@ -83,7 +83,7 @@ impl<'a> Diff<'a> {
         self.sides().all(|value| value.as_slice().is_some())
     }
 
-    /// Returns `true` if the old and new values, where present, are maps or objects.
+    /// Returns `true` if both sides of the diff are maps or objects. An absent side is ignored.
     pub(super) fn is_mapping(&self) -> bool {
         self.sides().all(|value| value.as_entries().is_some())
     }

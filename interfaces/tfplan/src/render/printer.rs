@@ -1,4 +1,5 @@
-//! Lines with a change symbol, indentation and optional colors. All text is escaped here.
+//! Writes the lines of a plan, each with its indentation, a symbol such as `+` or `-`, and optional
+//! colors. All text is escaped here.
 
 use std::io::{self, Write};
 
@@ -96,7 +97,7 @@ impl Printer {
         self.annotated(symbol, text, &[]);
     }
 
-    /// Writes a line that ends with a highlighted comment for each of `notes`.
+    /// Writes `text` as one line, and appends each note as a highlighted `# note`.
     pub(super) fn annotated(&mut self, symbol: Symbol, text: &str, notes: &[&str]) {
         self.start(symbol);
         self.paint("", text);
@@ -108,7 +109,7 @@ impl Printer {
         self.blank();
     }
 
-    /// Reports that `count` unchanged items of the kind `noun` are omitted, unless none are.
+    /// Writes a line such as `# (3 unchanged attributes hidden)`. Does nothing if `count` is 0.
     pub(super) fn hidden(&mut self, count: usize, noun: &str) {
         if count > 0 {
             let plural = if count == 1 { "" } else { "s" };
@@ -135,8 +136,8 @@ impl Printer {
                 hidden += 1;
                 continue;
             }
-            // If unchanged neighbors are printed as context, report the hidden items at each gap,
-            // as a text diff does. Without context, print a single total after the loop.
+            // With context, replace each run of omitted items with its own "N unchanged hidden"
+            // line. Without context, print a single total after the loop.
             if context > 0 {
                 self.hidden(std::mem::take(&mut hidden), noun);
             }

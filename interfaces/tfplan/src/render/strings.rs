@@ -1,4 +1,4 @@
-//! Prints strings that contain JSON or several lines, with changes shown part by part.
+//! Prints diffs of JSON strings field by field, and of multi-line strings line by line.
 
 use anneal_hcl_value::{Value, json};
 
@@ -13,8 +13,8 @@ const CONTEXT_LINES: usize = 3;
 /// Parses `text` if it is a non-empty JSON object or array, so that the string can be shown as a
 /// structured diff.
 fn decode_json(text: &str) -> Option<Value> {
-    // Validate with `serde_json` first. `json::decode` ignores any text after an extra closing
-    // bracket, so that text would be missing from the plan.
+    // Validate with `serde_json` first, because `json::decode` ignores any text after an extra
+    // closing bracket. The diff would then silently omit part of the string.
     let is_document = text.trim_start().starts_with(['{', '['])
         && serde_json::from_str::<serde::de::IgnoredAny>(text).is_ok();
     let value = is_document.then(|| json::decode(text).ok())??;

@@ -37,7 +37,8 @@ impl Label {
             .max()
     }
 
-    /// Returns a label that additionally encloses the value in `opener` and `closer`.
+    /// Returns a copy of this label with `opener` appended to the prefix and `closer` prepended to
+    /// the suffix.
     pub(super) fn around(&self, opener: &str, closer: &str) -> Self {
         Self {
             prefix: format!("{}{opener}", self.prefix),
@@ -96,8 +97,8 @@ fn inline(value: &Value) -> Option<String> {
     })
 }
 
-/// Prints the diff of a collection, element by element. The old and new values must be of the same
-/// kind: both maps or objects, or both lists, sets or tuples.
+/// Prints the diff of a collection, element by element. The old and new values must both be
+/// mappings (map or object), or both be sequences (list, set or tuple).
 pub(super) fn collection(
     printer: &mut Printer,
     label: &Label,
@@ -127,9 +128,8 @@ fn mapping(printer: &mut Printer, diff: &Diff<'_>) {
     let mut shown = Vec::new();
     let mut hidden = 0;
     for (key, part) in diff.entries() {
-        // An object's null attribute normally means "not set" and is hidden. Show the null in a map
-        // or a decoded JSON string, where null differs from a missing key. Also show the null if
-        // the key itself is added or removed.
+        // In a Terraform object, null means "not set", so hide a null unless its key is being added
+        // or removed. In a map or a JSON document, null is a real value and is always shown.
         let keeps_null = diff.in_json || !is_object || part.sides().count() < diff.sides().count();
         let part = if keeps_null {
             part

@@ -41,7 +41,8 @@ impl ExportedConfiguration {
     ///
     /// # Errors
     ///
-    /// Returns an error if an object may exist but has no state yet.
+    /// Returns an error if an object may have been created, but its state has not been recorded
+    /// yet.
     pub fn read(exported: &[u8]) -> Result<Self, Error> {
         let document: Document = serde_json::from_slice(exported)
             .map_err(|error| Error::new(format!("cannot parse the member's response: {error}")))?;
@@ -174,9 +175,8 @@ impl Lookup for StoredOutput {
         let (.., value) = attributes.find(|it| it.0 == resource && it.1 == attribute)?;
         Some(KnownValue {
             value: value.clone(),
-            // Referencing a sensitive attribute does not make a Terraform output sensitive. Only
-            // the output's own declaration does, and the compiled output already contains that
-            // setting.
+            // The attribute's sensitivity is irrelevant here. A Terraform output is sensitive only
+            // if it declares `sensitive = true`, which the compiled output already records.
             sensitive: false,
         })
     }

@@ -17,8 +17,9 @@ const SENSITIVE: &str = "$sensitive";
 /// Records which properties in `known` are secret, so that they stay masked when the stack is
 /// recompiled.
 ///
-/// `known` holds property values that a helper resource computed for a nested template or group.
-/// `pointers` are JSON pointers to the secret values, relative to that helper's properties.
+/// `known` holds the property values that a resolver resource (see `RESOLVER_SUFFIX`) evaluated.
+/// `pointers` locates the secrets among the resolver's own properties, as JSON pointers such as
+/// `/attributes/known/password`.
 pub fn mark_sensitive_properties(mut known: Json, pointers: &[String]) -> Json {
     let Some(properties) = known.as_object_mut() else {
         return known;
@@ -96,9 +97,11 @@ pub fn store_resolved(values: &mut ParameterValues, resource: &str, known: Json)
     true
 }
 
-/// Records that expanding a nested template or group failed with the property values `known`, so
-/// that those values are not tried again. `reason` is the error, and `resource` is the internal
-/// helper resource that computed the values.
+/// Records a failed attempt to expand a nested template or group, so that the attempt is not
+/// repeated.
+///
+/// `known` holds the property values that were tried, and `reason` is the error. `resource` names
+/// the resolver resource (see `RESOLVER_SUFFIX`) that produced the values.
 pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json, reason: &str) {
     if let Some(path) = resource.strip_suffix(RESOLVER_SUFFIX) {
         let value = ParameterValue {
@@ -112,12 +115,12 @@ pub fn reject_resolved(values: &mut ParameterValues, resource: &str, known: Json
 
 /// Prevents a rollback from repeating the change that failed.
 ///
-/// A nested template or group is expanded again when a value that it takes from another resource
-/// changes. This function marks the failed revision's values as rejected, so that they are not
-/// tried again.
+/// For example, a group may take its size from another resource's attribute. If the size changes
+/// from 2 to 5 and the resize is rolled back, the attribute is still 5 and would trigger the resize
+/// again. This function marks 5 as rejected.
 ///
-/// `now` holds the parameters of the failed revision, and `values` those of the revision being
-/// restored. Returns the paths of the affected nested templates and groups.
+/// `now` holds the failed revision's parameters. `values` holds the restored revision's parameters,
+/// and receives the marks. Returns the paths of the affected nested templates and groups.
 pub fn reject_on_rollback(
     values: &mut ParameterValues,
     now: &ParameterValues,
@@ -148,9 +151,8 @@ pub fn reject_on_rollback(
     rejected.into_iter().map(reject).collect()
 }
 
-/// Allows nested templates and groups to retry the property values with which their expansion
-/// failed. Such values are remembered in `values` and normally not tried again, but a new template
-/// may have fixed the cause.
+/// Forgets all failed attempts to expand nested templates and groups, so that the attempts can be
+/// repeated. A new template may have fixed the cause of the failures.
 pub fn clear_rejections(values: &mut ParameterValues) {
     values.retain(|name, _| !name.starts_with(REJECTED_PREFIX));
 }

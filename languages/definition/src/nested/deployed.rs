@@ -11,8 +11,8 @@ use serde_json::Value as Json;
 pub enum MemberHealth {
     /// The member is marked unhealthy, has vanished, or could not be created.
     Broken,
-    /// This element of the group was fully created, but its last update failed or a provider
-    /// reports a fault.
+    /// The group member was fully created, but its last update failed or a provider reports a
+    /// fault.
     Failing,
     /// This element of the group is only partly created: some of its objects do not exist yet.
     Incomplete,
@@ -24,9 +24,9 @@ pub enum MemberHealth {
 /// remove by name or by another identifier.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberReferences {
-    /// Maps alternative identifiers of a group's resources to their names, to resolve the entries
-    /// of `removal_policies`. An identifier is a physical id, a resource path, or a value in the
-    /// group's `refs_map` attribute.
+    /// Maps an identifier that `removal_policies` may use to the name of the matching group member.
+    /// An identifier is a physical id, a resource path, or a value in the group's `refs_map`
+    /// attribute.
     pub members: BTreeMap<String, String>,
     /// The resources that the group's `removal_policies` property already listed in the currently
     /// deployed template.
@@ -39,19 +39,19 @@ pub trait DeployedGroups {
     /// to remove the least healthy resources first.
     fn health(&self, group: &str) -> BTreeMap<String, MemberHealth>;
 
-    /// Returns the other ways, such as physical ids, in which a template can identify the resources
-    /// `members` of `group`.
+    /// Looks up the physical ids and other aliases of the given members of `group`.
     ///
-    /// Called only if the group's `removal_policies` property lists a value that is not a
-    /// resource's name.
+    /// The group's `removal_policies` property can select a member by name or by alias. This method
+    /// is called only if an entry matches no name.
     fn references(&self, group: &str, members: &[String]) -> MemberReferences;
 
     /// Returns whether a scaling group may number its resources with gaps, such as 0, 2 and 3.
-    /// Every server in the cluster must support this feature.
+    /// Every node of the Anneal cluster must support this feature.
     fn allows_gaps(&self) -> bool;
 
-    /// Returns whether every server in the cluster supports non-numeric names for group members.
-    /// Deployment groups need such names, as do scaling groups with unique member names.
+    /// Returns whether a group's resources may have non-numeric names. Every node of the Anneal
+    /// cluster must support this feature. Deployment groups need such names, as do scaling groups
+    /// that give each resource a unique name.
     fn allows_names(&self) -> bool {
         false
     }

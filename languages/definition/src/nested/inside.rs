@@ -5,9 +5,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use crate::definition::CompiledOutput;
 
-/// Pass this to [`inside`](crate::Frontend::inside) instead of a resource name to query every
-/// resource group at once. The result has an output for each group. The output's name is the
-/// group's path, and its value is the group's `refs_map` attribute.
+/// A wildcard resource name that makes [`inside`](crate::Frontend::inside) query every resource
+/// group at once. The result has an output for each group. The output's name is the group's path,
+/// and its value is the group's `refs_map` attribute.
 pub const ALL_GROUPS: &str = "//";
 
 /// The parameters, outputs and members of a nested template or group.

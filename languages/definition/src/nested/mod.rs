@@ -1,8 +1,9 @@
 //! Resources that expand to other resources, such as nested templates and groups.
 //!
 //! A front end flattens them into one graph, in which each resource is named by its path
-//! (`web/server`). State that must outlive a compilation is stored among the stack's hidden
-//! parameters, under the reserved names defined here. The planner and the front end both use it.
+//! (`web/server`). Some data, such as a group's size, must persist between compilations. The
+//! planner and the front end share that data through hidden stack parameters, whose reserved names
+//! are defined here.
 
 mod bookkeeping;
 mod deployed;
@@ -30,26 +31,29 @@ pub use scale::{
 /// Name of the hidden parameter that marks a stack as containing nested templates or groups.
 pub const NESTED: &str = "$nested";
 
-/// A value of the [`NESTED`] parameter that selects Heat's conventions for groups. Set if the
-/// stack's first nested template or group was submitted through the Heat API. The value is stored
-/// so that groups added by an automatic recompilation follow the same conventions.
+/// If the [`NESTED`] parameter has this value, the stack's groups name and arrange their resources
+/// as OpenStack Heat does.
+///
+/// A stack gets this value if its first nested template or group was submitted through the Heat
+/// API. Storing the choice lets later automatic recompilations build new groups in the same way.
 pub const HEAT_FORM: &str = "heat";
 
 /// Name prefix of the hidden stack parameters that store each resource group's state, such as its
 /// size, between compilations.
 pub const GROUP_STATE_PREFIX: &str = "$group.";
 
-/// Prefix of the hidden parameters that store the resolved values of deferred properties. A
-/// deferred property determines the contents of a nested template or group, but depends on another
-/// resource's attribute.
+/// Prefix of the hidden parameters that store the results of resolver resources (see
+/// `RESOLVER_SUFFIX`).
 ///
-/// The helper resources that resolve these properties are recorded as using a parameter with
-/// exactly this name.
+/// The bare prefix also serves as a tag. The compiler adds the tag to each resolver's list of used
+/// parameters, so that looking up the users of `$known.` finds all resolvers.
 pub const RESOLVED_PREFIX: &str = "$known.";
 
-/// Name suffix of a generated resolver resource. The contents of a nested template or group can
-/// depend on another resource's attributes. The resolver evaluates the properties concerned once
-/// those attributes are known.
+/// Name suffix of a generated resolver resource.
+///
+/// The contents of a nested template or group may be unknown at compile time. For example, a
+/// group's `count` may come from another resource's attribute. A resolver waits for the other
+/// resource, and then evaluates such properties.
 ///
 /// User-defined names cannot contain `/`, so they never collide with a resolver's name.
 pub const RESOLVER_SUFFIX: &str = "//known";
@@ -65,9 +69,9 @@ pub const ADDED_BY_ROLLOUT: &str = "added_by_rollout";
 
 /// The resource type that resizes a group when it receives a signal.
 ///
-/// The dispatcher needs to find all resources that can change a stack's contents. To do so, it
-/// looks up the users of the parameter [`RESOLVED_PREFIX`]. The compiler therefore records each
-/// scaling policy as using that parameter.
+/// The compiler tags each scaling policy by adding [`RESOLVED_PREFIX`] to the policy's list of used
+/// parameters. The dispatcher searches for that tag to find every resource that can change a
+/// stack's contents.
 pub const SCALING_POLICY: &str = "OS::Heat::ScalingPolicy";
 
 /// Returns whether `type_name` is [`SCALING_POLICY`] or its CloudFormation variant.
@@ -78,8 +82,8 @@ pub fn is_scaling_policy(type_name: &str) -> bool {
     )
 }
 
-/// Prefix of the hidden parameters that store the log index of the last processed signal of each
-/// scaling policy.
+/// Prefix of the hidden parameters that track processed signals. Each scaling policy has one
+/// parameter, which holds the log index of its last processed signal.
 pub const LAST_SIGNAL_PREFIX: &str = "$scaled.";
 
 /// Prefix of the hidden parameters that record why a nested template or group could not be
@@ -87,9 +91,8 @@ pub const LAST_SIGNAL_PREFIX: &str = "$scaled.";
 /// holds the values that were tried, and the reason why they were rejected.
 pub const REJECTED_PREFIX: &str = "$refused.";
 
-/// The attribute in which a resolver resource (see `RESOLVER_SUFFIX`) returns its result. The
-/// result holds the values of those properties of a nested template or group that had to wait for
-/// other resources.
+/// The attribute in which a resolver resource (see `RESOLVER_SUFFIX`) returns the property values
+/// that it evaluated.
 pub const RESOLVED_ATTRIBUTE: &str = "known";
 
 /// Returns whether `name` is the path of a resource inside a nested template or group.

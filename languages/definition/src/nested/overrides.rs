@@ -9,15 +9,17 @@ use crate::definition::{ParameterValue, ParameterValues};
 /// made directly to a nested template or group, without editing the parent template.
 pub const OVERRIDE_PREFIX: &str = "$override.";
 
-/// A key in a scaling group's override (a change that a client made directly to the group). Its
-/// value is a digest of the group's member definition at the time of the override.
+/// The JSON key that lets a scaling group's override survive updates of the parent stack.
 ///
-/// Updating the parent stack normally clears overrides. An override with this key is kept until the
-/// member definition changes.
+/// An override is a change that a client made directly to a nested stack or group. Updating the
+/// parent normally discards the override. If this key is present, the override is kept until the
+/// group's member definition changes. The key stores a digest of that definition to detect the
+/// change.
 pub const OVERRIDE_BASE: &str = "base";
 
-/// How deeply two direct updates to a group's `members` map are merged. The three levels are
-/// `NAME`, `properties` and `PROPERTY`. The value of a property is replaced, not merged.
+/// Number of map levels to merge when a new override of a group's `members` is added to the stored
+/// override. Merging stops at `NAME.properties.PROPERTY`, so a property's value is replaced as a
+/// whole.
 const MEMBER_DEPTH: usize = 3;
 
 /// A client can update a nested stack directly with a new template. Returns the file name under
@@ -27,8 +29,8 @@ pub fn override_file(path: &str) -> String {
     format!("nested-update.{flat}.yaml")
 }
 
-/// Records a change that a client made directly to the nested stack at `path`, merging `change`
-/// with earlier such changes (its override).
+/// Merges `change` into the override of the nested stack at `path`. An override accumulates the
+/// changes that clients made directly to a nested stack.
 ///
 /// Updating a stack resets its descendants, so the overrides below `path` are cleared as in
 /// `clear_overrides`.
@@ -51,8 +53,10 @@ pub fn store_override(values: &mut ParameterValues, path: &str, change: Map<Stri
 }
 
 /// Discards the overrides, which are changes that clients made directly to nested stacks. Called
-/// when the root stack is updated. Scaling group overrides that have the `OVERRIDE_BASE` key are
-/// kept.
+/// when the root stack is updated.
+///
+/// Keeps overrides that have the `OVERRIDE_BASE` key, which stay valid until their scaling group's
+/// member definition changes.
 pub fn clear_overrides(values: &mut ParameterValues) {
     clear_with_prefix(values, OVERRIDE_PREFIX);
 }

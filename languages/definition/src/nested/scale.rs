@@ -42,7 +42,8 @@ fn number_or_zero(values: &ParameterValues, group: &str, key: &str) -> u64 {
 /// The size and bounds of a group.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Scale {
-    /// The number of members, or the number that a policy has requested.
+    /// The group's target size: the size that a scaling policy has requested, if any, and otherwise
+    /// the current number of members.
     pub size: u64,
     /// The group's `min_size`.
     pub min: u64,
@@ -77,9 +78,9 @@ impl Scale {
 
 /// A record of the last time a scaling policy resized the group.
 ///
-/// Signals that arrive during a cooldown are ignored. The record stores the cooldowns as they were
-/// at the resize. Otherwise, a template update that shortens a cooldown could make an already
-/// ignored signal take effect.
+/// Signals that arrive during a cooldown are ignored, but stay stored and may be examined again.
+/// The record therefore keeps the cooldowns that applied at the resize. Otherwise, shortening a
+/// cooldown in the template could activate an old signal.
 #[derive(Clone, Debug, Default, PartialEq)]
 pub struct LastScaling {
     /// The policy that was signalled.
@@ -124,9 +125,10 @@ impl LastScaling {
         }
     }
 
-    /// Returns how many seconds `policy` must wait after this resize before it accepts another
-    /// signal. The result is the cooldown of `policy` or the cooldown of the policy that caused the
-    /// resize, whichever is longer.
+    /// Returns the number of seconds after this resize during which `policy` ignores signals.
+    ///
+    /// The resize may have been triggered by a different policy, `self.policy`. The longer of the
+    /// two policies' cooldowns applies.
     pub fn cooldown_of(&self, policy: &str) -> f64 {
         let of = |policy: &str| {
             let own = self.policy_cooldowns.get(policy);

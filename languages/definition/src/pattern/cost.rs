@@ -15,7 +15,7 @@ use crate::budget::{self, ChargeResult, Exhausted};
 /// Size limits for a compiled pattern, in bytes. The `regex` crate does not report a pattern's
 /// size, so it is estimated by trying each limit in turn. The last limit is that crate's default.
 const SIZE_CLASSES: [usize; 4] = [8 << 10, 128 << 10, 1 << 20, 10 << 20];
-/// Number of bytes of a compiled pattern that cost one budget step to build.
+/// Compiling a pattern is charged one step of the work budget for this many bytes of compiled size.
 pub(super) const COMPILED_BYTES_PER_STEP: usize = 16;
 /// Size of one automaton state in a compiled pattern, in bytes.
 const STATE_BYTES: usize = 32;
@@ -28,8 +28,8 @@ const TRANSITIONS_PER_STEP: usize = 64;
 /// Maximum total size of the cached patterns, in bytes. The cache is cleared when it is full.
 const CACHE_BYTES: usize = 64 << 20;
 
-/// A cache of compiled patterns that lives as long as the budget. It avoids recompiling a pattern
-/// for every instance of a nested template or resource type.
+/// A cache that avoids recompiling a pattern for every instance of a nested template or resource
+/// type. The cache is dropped with the `Budget` of the current compilation or evaluation.
 #[derive(Debug, Default)]
 pub(super) struct PatternCache {
     pub(super) searching: BTreeMap<String, Arc<Linear>>,
@@ -78,8 +78,9 @@ impl Linear {
     }
 
     fn of(regex: Regex, size: usize) -> Result<Self, Exhausted> {
-        // Estimate the memory for a search. A search needs `STATE_BYTES` for each combination of
-        // automaton state and capture group: a start and an end offset, in each of two tables.
+        // Estimate the memory for a search. For each capture group, a search stores four offsets
+        // per automaton state. Four offsets are as large as a state (`STATE_BYTES`), so each
+        // capture group costs about `size` bytes.
         let bytes = size.saturating_mul(regex.captures_len());
         budget::probe(bytes)?;
         let width = unrolled_length(regex.as_str()).min(size / STATE_BYTES);

@@ -7,9 +7,10 @@ use super::MAX_PATTERN_BYTES;
 /// How a counted repetition of a character class, such as `\w{1,255}`, is compiled.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Repetitions {
-    /// The automaton holds a copy of the class for each repetition.
+    /// A repetition such as `\w{100}` compiles to 100 copies of `\w`.
     Unrolled,
-    /// The class is compiled once, and the backtracking regex engine matches it in a counted loop.
+    /// A repetition such as `\w{100}` compiles to one copy of `\w`, which the backtracking regex
+    /// engine matches in a loop.
     Counted,
 }
 
@@ -290,8 +291,8 @@ impl<'p> Translator<'p> {
             '\\' => {
                 self.escape(true);
             }
-            // Leave POSIX classes such as `[[:alpha:]]` unchanged. The user almost certainly
-            // intends Rust's meaning.
+            // Python does not support POSIX classes such as `[[:alpha:]]`, but Rust does. The user
+            // almost certainly means the POSIX class, so pass it through unchanged.
             '[' if is_posix_class(self.rest) => {
                 let name = self.take_through(']');
                 self.out.extend(["[", name]);

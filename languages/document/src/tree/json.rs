@@ -97,8 +97,8 @@ impl JsonParser<'_, '_> {
         lookalike_space_name(self.text.get(self.offset..)?.chars().next()?)
     }
 
-    /// Returns `true` if the parser stopped at a comment. In value position, `//` may instead start
-    /// a path in YAML: `{"a": //host/share}`.
+    /// Returns `true` if the parser stopped at a `/*` or `//` comment. The `//` in `{"a":
+    /// //host/share}` does not count, because that document is valid YAML with an unquoted string.
     fn is_at_comment(&self) -> bool {
         let Some(rest) = self.text.as_bytes().get(self.offset..) else {
             return false;
@@ -172,8 +172,8 @@ impl JsonParser<'_, '_> {
         self.value()
     }
 
-    /// Parses a scalar or the start of a list or map. Descends through first elements until it
-    /// reaches a scalar or an empty collection; `document` parses the remaining elements.
+    /// Parses a value up to its first scalar or empty collection. For `[[1, 2], 3]`, this consumes
+    /// `[[1`, and `document` parses the rest.
     fn value(&mut self) -> Result<(), SyntaxError> {
         loop {
             self.skip_space();

@@ -26,8 +26,8 @@ pub(super) struct AdjustedSource {
 }
 
 impl AdjustedSource {
-    /// Adjusts a document that the parser rejected for its layout. Returns `None` if no insertion
-    /// is needed or the result would exceed the limits.
+    /// Inserts the indentation and quotes that our YAML parser requires but PyYAML does not.
+    /// Returns `None` if nothing is missing, or if the result would exceed the limits.
     pub(super) fn new(text: &str, limits: &Limits) -> Option<Self> {
         let scanner = LayoutScanner::scan(text, limits);
         let length = text.len().saturating_add(scanner.bytes_missing);
@@ -134,7 +134,8 @@ enum Padding {
     Quote,
 }
 
-/// Scans a document line by line for missing indentation and quotes.
+/// Finds the places in a YAML document where spaces or quotes must be inserted before our parser
+/// accepts the document.
 struct LayoutScanner<'a> {
     bytes: &'a [u8],
     at: usize,
@@ -154,7 +155,8 @@ struct LayoutScanner<'a> {
 }
 
 impl<'a> LayoutScanner<'a> {
-    /// Scans all of `text`, stopping early if the required insertions exceed the limits.
+    /// Scans `text` for places that need extra spaces or quotes. Stops early if adding these
+    /// characters would exceed `limits`.
     fn scan(text: &'a str, limits: &'a Limits) -> Self {
         let mut scanner = Self {
             bytes: text.as_bytes(),
@@ -269,8 +271,8 @@ impl<'a> LayoutScanner<'a> {
         self.content(start);
     }
 
-    /// Scans keys, `-` indicators and values up to the end of the line on which the last value
-    /// ends.
+    /// Scans the keys, `-` indicators and values on the current line. If a value spans several
+    /// lines, continues to the end of its last line.
     fn content(&mut self, start: usize) {
         loop {
             self.skip_blanks();

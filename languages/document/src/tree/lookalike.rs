@@ -31,11 +31,13 @@ pub(super) struct Lookalike {
     /// Offset within the scalar, in characters.
     pub(super) offset: usize,
     pub(super) message: String,
-    /// Whether the character probably turned a key-value pair or a list item into a plain string.
+    /// Whether the lookalike character probably changed the document's structure. For example, `a:
+    /// b` with a no-break space is a string instead of a key-value pair.
     pub(super) breaks_layout: bool,
 }
 
-/// Searches an unquoted scalar for a lookalike character.
+/// Searches an unquoted scalar for a Unicode character that resembles YAML syntax, such as a
+/// no-break space in place of a space.
 pub(super) fn find_lookalike(text: &str) -> Option<Lookalike> {
     // Fast path: ASCII strings contain no lookalikes.
     if text.is_ascii() {
@@ -76,7 +78,8 @@ pub(super) fn find_lookalike(text: &str) -> Option<Lookalike> {
     lookalike(text.chars().count() - 1, message, false)
 }
 
-/// Finds a lookalike space directly after the colon of a key or the `-` of a list item.
+/// Finds a non-ASCII space, such as U+00A0, directly after the colon of a key or the `-` of a list
+/// item.
 fn find_after_indicator(text: &str) -> Option<Lookalike> {
     let is_key_letter = |c: char| c.is_ascii_alphanumeric() || matches!(c, '_' | '-' | '.' | '$');
     let indicator_offset = text.find(|c: char| !is_key_letter(c)).unwrap_or(text.len());

@@ -9,7 +9,8 @@ use super::{Node, NodeKind, NodeRef, Tree};
 pub struct Rewriter<'t> {
     from: &'t Tree,
     nodes: Vec<Node>,
-    /// The source tree's scalar text, followed by the newly added strings.
+    /// String storage for the new tree. Starts as a copy of `from.text`, and new strings are
+    /// appended.
     text: String,
 }
 

@@ -37,12 +37,13 @@ pub fn split<'t>(
     };
     if text.trim_ascii_start().starts_with('{') {
         json::scan(&mut builder, section)?;
-        // The caller later parses an excerpt: the document with some entries removed. The excerpt
-        // must be parsed by the same rules as the whole document. However, small invalid JSON is
-        // retried as YAML, which reads some scalars differently.
+        // The caller later parses an excerpt, which is this document with some entries removed.
+        // Both must be read by the same parser, because JSON and YAML interpret some scalars
+        // differently.
         //
-        // Rule out that retry. For a large document, pad excerpts beyond the retry's size limit.
-        // For a small document, require valid JSON.
+        // Invalid JSON falls back to the YAML parser, but only up to `MAX_FLOW_STYLE_BYTES`. A
+        // larger document never falls back, so pad its excerpts to stay above that size. A smaller
+        // document is split only if it is valid JSON.
         if text.len() > MAX_FLOW_STYLE_BYTES {
             builder.layout.min_excerpt_bytes = MAX_FLOW_STYLE_BYTES + 1;
         } else {
@@ -51,8 +52,8 @@ pub fn split<'t>(
     } else {
         yaml::scan(&mut builder, section)?;
         // Entries that need no parsing are later replaced with blank lines. A preceding `|+` block
-        // scalar would include those lines in its value. Start each gap with `#` to end such a
-        // scalar.
+        // scalar would include those lines in its value. Put a `#` before the blank lines to end
+        // such a scalar.
         builder.layout.gap_marker = "#";
     }
     builder.finish(section, unrelated)
@@ -62,7 +63,8 @@ struct LayoutBuilder<'t, 'l> {
     text: &'t str,
     limits: &'l Limits,
     layout: SourceLayout<'t>,
-    /// The name and byte range of each top-level key with its value.
+    /// The name and byte range of each top-level section. A range covers both the key and the
+    /// value.
     sections: Vec<(&'t str, Range<usize>)>,
     /// Byte offset of the latest entry.
     entry_start: usize,
@@ -103,9 +105,9 @@ impl<'t> LayoutBuilder<'t, '_> {
 
     fn finish(mut self, section: &str, unrelated: &[&str]) -> Option<SourceLayout<'t>> {
         let end = self.sections.iter().find(|it| it.0 == section)?.1.end;
-        // Never omit the section's last entry from parsing. For other entries, the following key
-        // confirms that the scanner found the entry's true end. The last entry has no such
-        // confirmation.
+        // The scanner only guesses where entries end. A guess is verified when the parser finds the
+        // next entry's key at the expected position. The last entry has no next key, so that entry
+        // must always be parsed.
         let last = self.layout.entries.last_mut()?;
         last.text = &self.text[self.entry_start..end];
         last.is_required = true;

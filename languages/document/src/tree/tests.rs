@@ -110,8 +110,8 @@ fn aliases_expand_and_explicit_keys_override_merged_keys() {
 #[test]
 fn anchor_stays_valid_after_enclosing_map_is_merged() {
     let cases = [
-        // Expanding `<<` moves the map's entries. The first three cases put an anchor on an entry's
-        // value, inside a nested map with its own `<<`, and on a key.
+        // Expanding `<<` moves the map's entries, and anchors must follow them. The first three
+        // cases use an anchor on a moved value, anchors in a nested merge, and an alias as a key.
         (
             "a:\n  <<: *x\n  k: &y {r: 3}\nb: *y\n",
             "a:{k:{r:3},p:1,q:2},b:{r:3}",
@@ -124,14 +124,14 @@ fn anchor_stays_valid_after_enclosing_map_is_merged() {
             "a:\n  <<: *x\n  k: &y name\n*y : 4\n",
             "a:{k:\"name\",p:1,q:2},name:4",
         ),
-        // Anchors in the map that `<<` merges in. `&z` stays usable although `r: 4` overrides its
-        // entry.
+        // The anchors are defined inside the value of `<<`. `*z` must still resolve to `[3]`, even
+        // though the merge discards that value in favor of `r: 4`.
         (
             "a:\n  <<: &y {r: &z [3]}\n  r: 4\nb: *y\nc: *z\n",
             "a:{r:4},b:{r:[3]},c:[3]",
         ),
-        // Anchors outside the map that contains `<<`: `&y` on its parent, and `&z` on an earlier
-        // sibling.
+        // The anchors are defined outside the merged map `l`. `&y` is on the parent of `l`, and
+        // `&z` is on an earlier sibling.
         (
             "a: &y\n  k: &z 5\n  l:\n    <<: *x\nb: *y\nc: *z\n",
             "a:{k:5,l:{p:1,q:2}},b:{k:5,l:{p:1,q:2}},c:5",

@@ -8,7 +8,8 @@ use super::layout::{AdjustedSource, find_unclosed_bracket};
 use super::lookalike::{find_lookalike, find_lookalike_before};
 use super::{NodeKind, SyntaxError, Tree};
 
-/// Parser errors for layouts that PyYAML accepts.
+/// Parser errors about indentation, tabs or quoting that can occur in documents that PyYAML
+/// accepts.
 const LAYOUT_ERRORS: [&str; 7] = [
     "invalid indentation",
     "invalid indentation in quoted scalar",
@@ -31,8 +32,9 @@ const BRACKET_ERRORS: [&str; 8] = [
     "while parsing a flow sequence, expected ',' or ']'",
 ];
 
-/// Maps YAML parser errors to messages that explain their likely cause. The messages need not cover
-/// layouts that PyYAML accepts, because such documents are adjusted and parsed again first.
+/// Maps YAML parser errors to messages that explain their likely cause. The messages can assume a
+/// real mistake, because indentation and quoting that only PyYAML accepts have already been fixed
+/// by `AdjustedSource`.
 const ERROR_EXPLANATIONS: [(&[&str], &str); 9] = [
     (
         &[
@@ -93,7 +95,7 @@ const ERROR_EXPLANATIONS: [(&[&str], &str); 9] = [
 ];
 
 /// The parser's error for more than [`MAX_BRACKET_DEPTH`] nested brackets. The parser fails before
-/// it emits any of their events.
+/// reporting the start of any of the nested collections.
 const TOO_MANY_BRACKETS: &str = "recursion limit exceeded";
 /// Maximum nesting depth of flow collections that the parser supports.
 const MAX_BRACKET_DEPTH: usize = 255;
@@ -163,11 +165,13 @@ struct YamlReader<'a> {
     text: &'a str,
     adjusted: Option<&'a AdjustedSource>,
     builder: TreeBuilder<'a>,
-    /// Positions of anchored plain scalars that no alias has referenced yet, indexed by anchor ID.
+    /// Positions of unquoted scalars with an anchor (`&name`) that has not been used yet, indexed
+    /// by anchor ID. An unused anchor causes a warning, because the `&` may be meant as text.
     unused_anchors: Vec<Option<Position>>,
     /// Line number of the most recent scalar.
     last_line: u32,
-    /// Length of the document in characters, if the document has no trailing newline.
+    /// Length of the document in characters, or `None` if the document ends with a newline. Lets
+    /// `strip_added_newline` recognize a scalar that ends the document without a newline.
     unterminated_len: Option<usize>,
     /// Maximum nesting depth.
     max_depth: usize,
@@ -297,8 +301,8 @@ impl<'a> YamlReader<'a> {
     fn strip_added_newline<'t>(&self, text: &'t str, style: ScalarStyle, span: &Span) -> &'t str {
         let is_block = matches!(style, ScalarStyle::Literal | ScalarStyle::Folded);
         let is_last = self.unterminated_len == Some(span.end.index());
-        // Strip the newline only if the document's last line is part of the scalar. A last line
-        // that is shorter than the scalar's indentation is not.
+        // If the document's last line is shorter than the scalar's indentation, the scalar ended on
+        // an earlier line. Its final newline is then real and must be kept.
         if is_block && is_last && span.end.col() >= span.start.col().max(1) {
             text.strip_suffix('\n').unwrap_or(text)
         } else {
@@ -329,8 +333,8 @@ impl<'a> YamlReader<'a> {
                 line: position.line,
                 column: position.column + u32::try_from(lookalike.offset).unwrap_or_default(),
             };
-            // If the scalar follows its key on the same line, the character may be intentional
-            // (`note: a:\u{a0}b`), so report a warning instead of an error.
+            // A lookalike character may be intentional in a value that is on the same line as its
+            // key (`note: a:\u{a0}b`). Report only a warning in that case.
             if lookalike.breaks_layout && position.line > self.last_line {
                 self.builder.add_structural_error(at, lookalike.message);
             } else {

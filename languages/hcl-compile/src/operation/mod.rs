@@ -121,8 +121,7 @@ pub(crate) struct AttributeRef {
 }
 
 impl AttributeRef {
-    /// Returns the unknown value that represents the attribute until the resource reports its
-    /// value.
+    /// Returns a "known after apply" placeholder with this attribute's type and sensitivity.
     pub(crate) fn unknown(&self) -> Value {
         Value::unknown(self.ty.clone()).with_marks(Marks {
             sensitive: self.sensitive,

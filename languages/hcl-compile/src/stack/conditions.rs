@@ -78,8 +78,8 @@ impl<'a> Compiler<'a> {
         Ok(before.into_iter().chain(after).collect())
     }
 
-    /// Adds generated resources to `resources` that check variable `validation` blocks and output
-    /// preconditions during the apply.
+    /// Generates helper resources that check variable `validation` blocks and output preconditions
+    /// during the apply. Adds the helpers to `resources`.
     pub(super) fn module_conditions(
         &mut self,
         instances: &[Instance<'a>],
@@ -135,11 +135,12 @@ impl<'a> Compiler<'a> {
         Ok(())
     }
 
-    /// Adds `check`, a generated resource that validates a value, to the `depends_on` of each
-    /// candidate that may use that value.
+    /// Makes the instances in `candidates` wait for `check`, a generated resource that validates a
+    /// value, if they may use that value.
     ///
-    /// A candidate qualifies if it already depends on every block that `check` reads. Those blocks
-    /// run before the candidate anyway, so the new dependency cannot form a cycle.
+    /// An instance is assumed to use the value if it already depends on every block that `check`
+    /// reads. Those blocks run before the instance anyway, so the new dependency cannot form a
+    /// cycle.
     fn guard<'i>(
         &self,
         check: &CompiledResource,
@@ -166,8 +167,8 @@ impl<'a> Compiler<'a> {
         }
     }
 
-    /// Compiles the `conditions` that must be checked during the apply. Each becomes a term that
-    /// evaluates to an object with the attributes `passed` and `message`.
+    /// Compiles the `conditions` that must be checked during the apply. Each becomes an expression
+    /// that evaluates to an object with the attributes `passed` and `message`.
     fn checks(
         &self,
         site: &Site<'a>,
@@ -198,9 +199,8 @@ impl<'a> Compiler<'a> {
         Ok(checks)
     }
 
-    /// Returns whether the plan may have left a condition of the block `label` unchecked because of
-    /// unknown values. `label` is matched against the end of each address, so blocks of the same
-    /// name in other modules also count.
+    /// Returns whether the plan has a check with an unknown result for the block named `label`.
+    /// Addresses are matched by suffix, so blocks of the same name in other modules also count.
     fn is_undecided(&self, label: &str) -> bool {
         let mut results = self.plan.checks.iter();
         results.any(|it| it.address.ends_with(label) && it.status() == CheckStatus::Unknown)
@@ -216,8 +216,9 @@ impl<'a> Compiler<'a> {
             .transpose()
     }
 
-    /// Adds the barriers that the compiled resources depend on. A barrier is a condition resource
-    /// without checks, which only waits for the instances of a block.
+    /// Adds the barriers that the compiled resources depend on. A barrier is a no-op resource that
+    /// waits for all instances of a block. It is built as a condition resource with an empty list
+    /// of checks.
     pub(super) fn barriers(
         &mut self,
         resources: &mut BTreeMap<String, CompiledResource>,

@@ -24,13 +24,17 @@ const CREDENTIAL_WORDS: [&str; 13] = [
     "username",
 ];
 
-/// A provider argument whose name contains any of these words selects the cloud account. Other
-/// credentials from data sources are read again before a provider call. These arguments are not, so
-/// that the apply uses the same account as the reviewed plan.
+/// Words that identify the provider arguments that select a cloud account.
+///
+/// Credentials from data sources are normally read again before a provider call. An argument whose
+/// name contains one of these words keeps its planned value instead, so that the apply uses the
+/// same account as the reviewed plan.
 const ACCOUNT_WORDS: [&str; 2] = ["assume_role", "profile"];
 
 /// Name suffixes of provider arguments that hold user-defined metadata, such as `default_tags`.
-/// Users choose the keys, so a key that looks like a credential is not renewed as a credential.
+///
+/// Credentials that may expire are recognized by name, and are read again before provider calls.
+/// Metadata is excluded, because a tag that happens to be named `token` is not a credential.
 const METADATA_SUFFIXES: [&str; 2] = ["labels", "tags"];
 
 pub(super) fn is_secret(schema: &Block, name: &str, value: &Value) -> bool {
@@ -63,7 +67,8 @@ fn holds_credentials(name: &str, value: &Value) -> bool {
 /// Collects the parts of a provider argument that must be evaluated just before a provider call.
 pub(super) struct LateParts<'a> {
     pub(super) found: &'a mut LateProvider,
-    /// The path of the current part, which starts with the argument's name.
+    /// The path of the nested value that is being visited. The first element is the provider
+    /// argument's name.
     pub(super) path: Vec<String>,
     /// Whether the argument's value comes from a data source. Credentials from a data source may
     /// expire, so they are evaluated again before provider calls.

@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use super::instances::Instance;
 
-/// The suffix of the name of an auxiliary resource that waits for all instances of a block.
+/// Name suffix of a barrier, which is a generated resource that waits for all instances of a block.
 pub(super) const BARRIER: &str = ":barrier";
 
 /// Maximum number of edges between the instances of two blocks. Above the limit, the dependents
@@ -36,9 +36,10 @@ pub(super) struct Dependencies<'a> {
     pub(super) barriers: BTreeMap<String, Vec<String>>,
     /// The blocks whose `depends_on` cannot be computed for one module instance in isolation.
     ///
-    /// When two blocks have too many instances for direct edges, the edges go through a generated
-    /// barrier resource. That decision counts the instances in all module instances. This set holds
-    /// the blocks that use a barrier, or could need one if other module instances change.
+    /// Above `MAX_DIRECT_EDGES`, a block depends on a barrier resource instead of on individual
+    /// instances. The edges are counted across module instances, so a change in `module.a[0]` can
+    /// affect `depends_on` in `module.a[1]`. This set holds the blocks that use a barrier, or could
+    /// need a barrier after such a change.
     pub(super) coupled: BTreeSet<ConfigResource>,
 }
 
@@ -73,11 +74,11 @@ impl<'a> Dependencies<'a> {
     /// Computes the `depends_on` list of the instance at `address`. Omits the instances in
     /// `references`, because a reference already implies a dependency.
     ///
-    /// By default, depending on a block means waiting for all its instances within the closest
-    /// common module instance. If `references` names specific instances of the block, the other
-    /// instances are not awaited.
+    /// Depending on a block normally means waiting for all of its instances (see `awaited`). As an
+    /// optimization, a resource that references only `aws_subnet.a[0]` does not wait for
+    /// `aws_subnet.a[1]`.
     ///
-    /// That shortcut is disabled if the user's `depends_on` names the block, or if `is_late` is
+    /// The optimization is disabled if the user's `depends_on` names the block, or if `is_late` is
     /// set. `is_late` means that `references` is incomplete, because some inputs, such as
     /// write-only arguments, are not stored.
     pub(super) fn unreferenced(
@@ -112,7 +113,8 @@ impl<'a> Dependencies<'a> {
             let awaited = self.awaited(address, &own, needed);
             let charge = budget::spend(1 + awaited.len());
             charge.map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
-            // If the block has no instances, wait for that block's own dependencies instead.
+            // `needed` has no instances to wait for, as with `count = 0`. Preserve the transitive
+            // ordering by waiting for the dependencies of `needed`.
             if awaited.is_empty() {
                 open.extend(direct(needed));
             }
@@ -122,12 +124,14 @@ impl<'a> Dependencies<'a> {
         Ok(names.into_iter().collect())
     }
 
-    /// Returns the names of the resources that `address` must wait for because its block, `own`,
-    /// depends on the block `needed`.
+    /// Returns the names of the instances of the block `needed` that `address` must wait for. `own`
+    /// is the block that declares `address`.
     ///
-    /// These are the instances of `needed` within the innermost module instance that contains both
-    /// blocks. If that would add too many edges, returns a single barrier resource that waits for
-    /// those instances.
+    /// If both blocks are inside the same module, only that module instance counts: a resource in
+    /// `module.a[0]` does not wait for resources in `module.a[1]`.
+    ///
+    /// If direct dependencies would add too many edges, returns a single barrier resource that
+    /// waits for those instances.
     fn awaited(
         &mut self,
         address: &InstanceAddress,
@@ -152,8 +156,9 @@ impl<'a> Dependencies<'a> {
         // Create a barrier: a generated resource that waits for all the instances. Its name
         // includes a hash of the instance names, so removing an instance creates a new barrier.
         //
-        // Updating the old barrier instead would lose its edge to the removed instance. That edge
-        // orders the deletions: first the dependents, then the old barrier, then the instance.
+        // A removed instance must be deleted after its dependents. The chain `dependent -> old
+        // barrier -> instance` enforces that order. Updating the barrier in place would break the
+        // chain.
         let mut members = names();
         members.sort_unstable();
         let digest = Sha256::digest(members.join("\n"));

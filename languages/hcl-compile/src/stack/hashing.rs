@@ -1,5 +1,5 @@
-//! Hashes values and partly evaluated expressions (`Term`). The hashed data includes secrets, and
-//! the digests are never stored.
+//! Hashes values and partly evaluated expressions (`Term`). The digests are derived from secrets,
+//! among other data, and must never be persisted.
 
 use std::collections::BTreeMap;
 

@@ -29,8 +29,8 @@ pub(super) struct Instance<'a> {
 
 pub(super) type Terms<'a> = BTreeMap<&'a InstanceAddress, Term>;
 
-/// Selects the planned instances to compile into resources of the stack. Also returns, for every
-/// instance, the `Term` to which references to that instance resolve.
+/// Selects the planned instances to compile into resources of the stack. Also returns each
+/// instance's symbolic value, which is substituted wherever an expression references the instance.
 pub(super) fn collect<'a>(
     context: Context<'a>,
     plan: &'a Plan,
@@ -142,8 +142,8 @@ fn schema_and_estimate(
     Ok((schema, estimate))
 }
 
-/// Returns the object `unknown` with the marks, such as sensitivity, of each top-level attribute of
-/// `planned`. Marks on values nested inside an attribute are not copied.
+/// Copies marks, such as sensitivity, from each top-level attribute of `planned` to the same
+/// attribute of `unknown`, and returns the result. Marks on nested values are not copied.
 fn with_marks_of(unknown: &Value, planned: &Value) -> Value {
     if !planned.contains_marks() {
         return unknown.clone();

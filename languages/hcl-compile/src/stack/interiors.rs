@@ -17,11 +17,11 @@ use super::hashing::{Digest, Digests, Fields};
 use super::{Compiler, is_auxiliary};
 
 impl Compiler<'_> {
-    /// Computes a digest per module instance, so that a later incremental plan can detect changes.
-    /// The digest covers the inputs of the module's `Interior`, the part that such a plan can skip.
+    /// Hashes the inputs of each module instance. If the digest is unchanged, a later incremental
+    /// plan can skip the blocks that are used only inside that module (its `Interior`).
     ///
-    /// An instance gets no digest if those inputs are unknown, or if its dependencies are affected
-    /// by other interiors.
+    /// An instance gets no digest if an input is unknown, or if changes in other module instances
+    /// can affect its `depends_on` lists (see `Dependencies::coupled`).
     pub(super) fn interior_digests(
         &self,
         resources: &[CompiledResource],
@@ -53,8 +53,8 @@ impl Compiler<'_> {
 struct InteriorHasher<'c, 'a> {
     compiler: &'c Compiler<'a>,
     digests: Digests,
-    /// Caches, for each `(block, module instance)`, the digest of the block's instances within that
-    /// module instance and its descendants.
+    /// Cache for `add_awaited`. Holds a digest of the resource instances that `Dependencies::below`
+    /// returns for each key.
     awaited: BTreeMap<(&'a ConfigResource, ModuleInstance), Digest>,
 }
 
@@ -63,8 +63,8 @@ struct InteriorHasher<'c, 'a> {
 struct HashedModule<'a> {
     node: &'a ModuleNode,
     digest: Digest,
-    /// The direct external dependencies of the module's `Interior`, the part that an incremental
-    /// plan can skip.
+    /// The blocks outside the module's `Interior` on which blocks inside the `Interior` directly
+    /// depend.
     dependencies: BTreeSet<&'a ConfigResource>,
 }
 
@@ -85,8 +85,9 @@ impl<'a> InteriorHasher<'_, 'a> {
                 fields.list([&moved.from, &moved.to]);
             }
         }
-        // Conditions are checked by generated resources. A resource in any module may depend on
-        // those checks, so include them all in the stack-wide digest.
+        // Validations and other conditions compile to helper resources, which can appear in the
+        // `depends_on` list of a resource in any module. Hash all helpers here, so that changing a
+        // helper invalidates the digest of every module.
         let is_condition = |name: &str| is_auxiliary(name) && !name.ends_with(BARRIER);
         for condition in resources.iter().filter(|it| is_condition(&it.name)) {
             let needed = condition.definition.iter().flat_map(dependency_names);
@@ -150,8 +151,8 @@ impl<'a> InteriorHasher<'_, 'a> {
             if !input.value.is_wholly_known() {
                 return None;
             }
-            // Hash the input's term as well as its value. The same value yields a different
-            // definition if it comes from a different resource.
+            // Hash the input's expression as well as its value. `a.id` and `b.id` compile to
+            // different definitions, even if their values are equal.
             let term = symbolic.run(|| symbolic.input(input)).ok()?;
             fields.add(format!("{:?}", input.name));
             fields.add(self.digests.value(&input.value));
@@ -161,9 +162,11 @@ impl<'a> InteriorHasher<'_, 'a> {
         Some(fields.finish())
     }
 
-    /// Hashes into `fields` the external resource instances that the module's skippable resources
-    /// (its `Interior`) may depend on. Those instances can appear in the `depends_on` lists that
-    /// `Dependencies::unreferenced` computes, so changing them must change the digest.
+    /// Adds the module's dependencies to the digest in `fields`, by hashing the list of instances
+    /// of each block in `module.dependencies`.
+    ///
+    /// These instances can appear in the `depends_on` lists that `Dependencies::unreferenced`
+    /// computes. Adding or removing an instance must therefore change the digest.
     fn add_awaited(
         &mut self,
         fields: &mut Fields,

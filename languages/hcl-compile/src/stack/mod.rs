@@ -74,32 +74,34 @@ pub struct Compilation {
     /// The names of existing resources that carry over unchanged from the previous revision,
     /// because they are postponed to a later plan or excluded by `-target`.
     pub retained: BTreeSet<String>,
-    /// Maps each block that must wait for a later plan to the reason. Such a block was planned, but
-    /// needs more known values to be compiled, or depends on another such block. The caller must
-    /// remove the changes of these blocks from the plan.
+    /// The blocks that are deferred to a later plan, each with the reason. Such a block was
+    /// planned, but cannot be compiled until more values are known, or depends on another deferred
+    /// block. The caller must remove the changes of these blocks from the plan.
     pub deferred: BTreeMap<ConfigResource, String>,
     /// The planned outputs that cannot be compiled until more values are known.
     pub deferred_outputs: BTreeSet<String>,
-    /// Digests with which incremental plans detect unchanged modules. Has entries for the module
-    /// instances in [`Plan::interiors`], including those that this plan skipped. Each digest covers
-    /// the inputs of the blocks that such a plan can skip.
+    /// A digest of the inputs of each module instance in [`Plan::interiors`], including the
+    /// instances that this plan skipped.
     ///
-    /// If the digest, the plugins and the stored objects are all unchanged, those blocks have the
-    /// same arguments and compile to the same resource definitions.
+    /// An incremental plan may skip the blocks that are used only inside their module (the module's
+    /// "interior"). Skipping is safe if the digest, the plugins and the stored objects are all
+    /// unchanged, because the blocks would then compile to the same definitions.
     pub interiors: BTreeMap<ModuleInstance, [u8; 32]>,
 }
 
 /// Compiles the part of a configuration that `plan` covers. The plan supplies the variables, the
 /// instance keys and the results of data sources, and must not be a destroy plan.
 ///
-/// A data source that depends on a managed resource becomes a definition even if the plan could
-/// read it, so that the definitions are the same before and after an apply.
+/// A data source that depends on a managed resource always compiles to a stack resource, even if
+/// its result is already known. This keeps the compiled stack the same before and after an apply.
 ///
-/// If the stack has late inputs, the parameter [`LATE_KEY`] is null, for the caller to fill in.
+/// If any value must be evaluated just before a provider call (see the `late` module), the result
+/// has a null parameter named [`LATE_KEY`]. The caller must fill in that parameter.
 ///
 /// # Errors
 ///
-/// Returns an error if an ephemeral or write-only value cannot be left out, or if a limit is exceeded.
+/// Returns an error if an ephemeral or write-only value cannot be left out, or if a limit is
+/// exceeded.
 pub fn compile(
     context: Context<'_>,
     plan: &Plan,
@@ -277,9 +279,9 @@ impl<'a> Compiler<'a> {
     }
 
     fn retained(&self) -> BTreeSet<String> {
-        // For a moved object, the new address determines whether this plan applies to the object,
-        // so map old addresses to new addresses. If the new address is left for a later plan, the
-        // resource stays in the stack under its old name.
+        // Map the old address of each moved object to its new address. If the block at the new
+        // address is deferred or not targeted, the move does not happen yet, and the resource is
+        // retained under its old name.
         let changes = self.plan.resources.iter();
         let targets: BTreeMap<_, _> = changes
             .filter_map(|it| Some((it.previous_address.as_ref()?, &it.address)))
@@ -287,9 +289,9 @@ impl<'a> Compiler<'a> {
         let is_retained = |name: &&String| {
             let address =
                 InstanceAddress::from_resource_name(conditions::owner(name).unwrap_or(name));
-            // A generated check for a variable or output has a name based on `var.x` or `output.x`.
-            // Such a name parses as a resource address although no such resource exists. Never
-            // retain these checks.
+            // The helper resources that validate variables and outputs are named after `var.x` or
+            // `output.x`. These names parse as resource addresses. Exclude the helpers, so that
+            // they are not mistaken for resources that this plan skipped.
             let is_value = |it: &InstanceAddress| {
                 is_auxiliary(name) && matches!(&*it.resource.type_name, "var" | "output")
             };
@@ -363,7 +365,7 @@ impl<'a> Compiler<'a> {
     }
 }
 
-/// Converts the reason why a value cannot be compiled into an error for the user. Used when the
+/// Converts an `Obstacle` into a user-facing error. Used when a value cannot be compiled, and the
 /// caller can neither defer nor omit the value.
 fn rejection(obstacle: Obstacle) -> Diagnostic {
     match obstacle {

@@ -1,16 +1,20 @@
 //! Compiles the provisioners of a resource.
 //!
-//! Provisioners can reference their own object, so the engine cannot evaluate them. The arguments
-//! of each block are stored as the text of an output body, which the provisioner evaluates when it
-//! runs. The engine resolves only the `inputs`: the attributes of other resources that the body
-//! references. **The format is stored**, and is read by `anneal-provisioner`:
+//! The engine evaluates a resource's properties before creating the object. That is too early for
+//! provisioners, which can reference the object as `self`. Their arguments are therefore stored
+//! unevaluated in the string `body`, in the same encoding as a stack output. The engine fills in
+//! only `inputs`, the attributes of other resources that `body` references. The provisioner
+//! evaluates `body` when it runs.
+//!
+//! **This format is persisted**, and is read by `anneal-provisioner`:
 //!
 //! ```text
 //! PROVISIONER = {"type", "destroy", "optional", "arguments": BLOCK, "connection"?: BLOCK}
 //! BLOCK       = {"body", "self": NAME, "inputs": [{"resource", "attribute", "value", "sensitive"}]}
 //! ```
 //!
-//! The `value` of an ephemeral input is stored as null, and is filled in as a late input.
+//! The `value` of an ephemeral input is stored as null, and is filled in just before use. See the
+//! `late` module.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -111,9 +115,10 @@ fn text(text: &str) -> Term {
     Value::string(text).into()
 }
 
-/// Returns the value of `self` in a provisioner. If any part of an attribute is secret, the whole
-/// attribute is marked sensitive. The same rule applies when other resources read the attribute
-/// during the apply.
+/// Returns the object that a provisioner's expressions access as `self`.
+///
+/// If any part of an attribute is secret, the whole attribute is marked sensitive. This matches how
+/// references from other resources behave during the apply.
 fn own_object(instance: &Instance<'_>) -> Term {
     let estimate = instance.term.estimate().map_children(|step, attribute| {
         let planned = instance.planned.child(&step);
@@ -210,9 +215,9 @@ fn input(reference: &Reference, leaves: &Leaves) -> Term {
             ("sensitive", Value::bool(true)),
         ]));
     }
-    // Only the `$types` attribute can be missing from `leaves`, because the expression reads that
-    // attribute implicitly. `$types` holds the actual types of a resource's dynamically typed
-    // attributes. Build the reference here.
+    // `leaves` holds the attribute references that appear in the expression. Reading a dynamically
+    // typed attribute also requires the resource's `$types` attribute, which the expression never
+    // mentions. A failed lookup therefore means `$types`, so build that reference here.
     let value = leaves.get(&key).cloned().unwrap_or_else(|| {
         let types = AttributeRef {
             resource: key.0.as_str().into(),

@@ -59,9 +59,10 @@ impl<'a> Compiler<'a> {
         Ok(std::iter::once(resource).chain(conditions).collect())
     }
 
-    /// Builds the stored definition of a resource from its arguments, `members`. Does not fill in
-    /// `depends_on`. `reserved` holds extra entries for `$terraform`, the property in which Anneal
-    /// stores its own metadata.
+    /// Builds the stored definition of a resource, without `depends_on`.
+    ///
+    /// `members` holds the resource's arguments. `reserved` holds extra entries for `$terraform`,
+    /// the property in which Anneal stores its own metadata.
     pub(super) fn definition(
         &mut self,
         type_name: Arc<str>,

@@ -18,9 +18,11 @@ pub(super) fn meta(block: &Resource, creates_first: bool, base: &Meta) -> Meta {
             true => ReplacementPolicy::CreateFirst,
             false => ReplacementPolicy::DeleteFirst,
         },
-        // The planner enforces `prevent_destroy`, because the protection must end when the block is
-        // removed from the configuration. Automatic drift repair could still replace the object, so
-        // these two settings forbid that.
+        // For `prevent_destroy`, set `stateful` and `allow_destructive_repair` so that automatic
+        // drift repair cannot replace the object.
+        //
+        // Planned deletions are checked by the planner instead. A stored setting would be wrong for
+        // those, because the protection must end when the block is removed from the configuration.
         stateful: block.lifecycle.prevent_destroy.then_some(true),
         allow_destructive_repair: block.lifecycle.prevent_destroy.then_some(false),
         ignore_changes: match &block.lifecycle.ignore_changes {

@@ -16,11 +16,12 @@ use crate::late::is_late_value;
 use crate::operation::{AttributeRef, FixedEffects, Obstacle, Operation, call_of_positions};
 use crate::term::{Term, as_key};
 
-/// Maximum nesting of templates and iterations, which stops a template that includes itself.
+/// Maximum depth of nested template calls, which stops a template that includes itself. Each
+/// enclosing loop also counts as one level.
 const MAX_TEMPLATE_NESTING: usize = 32;
 
-/// The data needed to evaluate, at compile time, the functions that use files, providers, the time
-/// or randomness.
+/// Inputs for evaluating impure functions at compile time, such as `file`, `timestamp`, `uuid` and
+/// provider functions.
 #[derive(Clone, Default)]
 pub(crate) struct Effects<'a> {
     /// The planned object of each resource, by name.
@@ -34,15 +35,15 @@ pub(crate) struct Effects<'a> {
 impl<'a> Symbolic<'a> {
     /// Evaluates `term` at compile time, taking resource attributes from the plan.
     ///
-    /// If part of the result is unknown, returns a marker that postpones the enclosing block to a
-    /// later plan. The message for that postponement mentions `user`, the construct that needed the
-    /// value.
+    /// If part of the result is unknown, returns a `Term::blocked`, which defers the enclosing
+    /// block to a later plan. `user` names the construct that needs the value, for use in the
+    /// message.
     pub(super) fn planned(&self, site: &Site<'a>, term: &Term, user: &str) -> Outcome {
         if term.known().is_some() {
             return Ok(term.clone());
         }
-        // Inside a stored `for` expression, the term may use loop variables that have no value yet.
-        // Request that the loop be unrolled first.
+        // `term` is inside a `for` loop that would run during the apply, so the loop variables have
+        // no values yet. Ask the caller to unroll the loop first.
         if site.level > 0 {
             return Err(Interruption::NeedsElements);
         }

@@ -127,8 +127,8 @@ impl<'a> Symbolic<'a> {
         })
     }
 
-    /// Resolves a reference such as `local.a.b[0]` step by step, and stops as soon as the value is
-    /// a constant. Returns that value, or the final value, and the number of steps consumed.
+    /// Resolves a reference such as `local.a.b[0]` step by step, stopping early if an intermediate
+    /// value is a constant. Returns the value reached and the number of steps consumed.
     fn follow(&self, site: &Site<'a>, traversal: &Traversal) -> Outcome<(Term, usize)> {
         let (mut term, mut consumed) = self.resolve(site, traversal)?;
         while let Some(next) = traversal

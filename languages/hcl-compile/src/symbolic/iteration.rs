@@ -87,9 +87,9 @@ fn collect_known(rows: &[Row], shape: Shape) -> Option<Term> {
 /// Builds the result of an unrolled `for` expression when some `if` conditions or keys are not
 /// known until the apply.
 ///
-/// Each iteration (`Row`) becomes a list with one element, or with none if its condition is false.
-/// The lists are concatenated during the apply. This way, the result depends only on the attributes
-/// that the iterations use, not on the whole collection.
+/// With one `Row` per iteration, the result is equivalent to `concat(cond0 ? [value0] : [], cond1 ?
+/// [value1] : [], ...)`. This expression depends only on the attributes that the iterations use,
+/// not on the whole collection.
 fn collect_pending(rows: Vec<Row>, shape: Shape, level: usize) -> Term {
     let lists = rows.into_iter().map(|mut row| {
         if let Some(key) = row.key.take() {

@@ -21,8 +21,8 @@ pub(crate) use self::effects::Effects;
 use self::names::Symbol;
 use crate::term::Term;
 
-/// Maximum nesting depth of the term of a variable, local or other named value. Encoding and
-/// dropping a term are recursive, so deeper terms could overflow the stack.
+/// Maximum depth of the expression tree (`Term`) for a variable, local or other named value.
+/// Encoding and dropping a `Term` are recursive, so a deeper tree could overflow the stack.
 const MAX_HEIGHT: usize = 500;
 
 /// Maximum recursion depth at which a named value, such as a local, is evaluated in place. Beyond
@@ -36,9 +36,11 @@ pub(crate) enum Interruption {
     /// The expression uses this variable, local or other symbol, which has not been evaluated yet.
     /// `Symbolic::run` evaluates the symbol and then retries the expression.
     Needs(Box<(ModuleInstance, Symbol)>),
-    /// The body of a `for` expression must be evaluated at compile time, but the loop variables
-    /// have no values yet. The innermost loop that was left for the apply must be unrolled instead,
-    /// over the planned value of its collection.
+    /// Requests that the enclosing `for` loop be unrolled.
+    ///
+    /// A loop over a non-constant collection normally runs during the apply. That is impossible if
+    /// its body calls a compile-time function such as `file`. The innermost such loop must then be
+    /// compiled once per element, using the collection's value from the plan.
     NeedsElements,
 }
 
@@ -65,8 +67,8 @@ pub(crate) struct Site<'a> {
     /// Number of enclosing `for` expressions that will be evaluated during the apply. Loops that
     /// are unrolled at compile time do not count.
     level: usize,
-    /// The position of each enclosing loop iteration and template call. Hashed into random values,
-    /// so that `uuid()` returns a different result in each iteration.
+    /// Identifies the current iteration of each enclosing loop, and each enclosing template call.
+    /// Mixed into the random seed, so that `uuid()` returns a different result in each iteration.
     position: Vec<usize>,
 }
 
@@ -105,8 +107,8 @@ pub(crate) struct Symbolic<'a> {
     shared: RefCell<BTreeMap<(usize, ModuleInstance), Term>>,
     depth: Cell<usize>,
     effects: Effects<'a>,
-    /// The parsed templates, keyed by their source text. The `shared` cache uses the memory
-    /// addresses of these syntax nodes as keys, so the trees must stay alive as long as that cache.
+    /// The syntax trees of parsed templates, keyed by source text. `self.shared` caches results by
+    /// the memory address of an `Expr`, so these trees must live as long as `self.shared`.
     templates: RefCell<BTreeMap<String, Expr>>,
     /// Counts the calls that draw random bytes. An expression that makes such a call must not be
     /// cached in `shared`, because each instance needs its own result.

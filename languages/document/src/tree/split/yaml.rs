@@ -27,9 +27,9 @@ pub(super) fn scan(builder: &mut LayoutBuilder<'_, '_>, section: &str) -> Option
             _ if indent == 0 => {
                 let name = key(content)?;
                 is_in_section = name == section;
-                // Do not split the section if `&` may define a YAML anchor for the whole section.
-                // An alias would expand to all of the section's entries, so the parser could not
-                // skip any.
+                // Splitting lets the caller omit entries before parsing. That is unsafe if the
+                // section has a YAML anchor, as in `resources: &all`, because the alias `*all`
+                // needs every entry.
                 if is_in_section && content.contains('&') {
                     return None;
                 }
