@@ -162,8 +162,9 @@ async fn restored_member_loses_no_data_when_it_starts_with_a_current_member() {
         Ok(second) => {
             let reason = tokio::select! {
                 reason = second.failed() => reason,
-                // Catching up also counts as a pass. On a slow machine, a leader may contact the
-                // member before the member detects that its data is stale.
+                // The test also passes if the member catches up instead of failing. That can happen
+                // on a slow machine, if a leader contacts the member before the member detects its
+                // stale data.
                 () = until_caught_up(&second) => "is missing writes that member".into(),
             };
             assert!(reason.contains("is missing writes that member"), "{reason}");

@@ -127,8 +127,8 @@ async fn signal_does_not_resume_paused_stack() {
     let web = StackName::new("web");
     world.client.pause(&id(), &web).await.unwrap();
     signal(&world, "web", "more").await;
-    // Wait until the leader has seen the signal to `web`, which has no visible effect yet. To do
-    // so, signal the stack `other` afterwards and wait for that stack to scale.
+    // The signal to `web` has no visible effect to wait for. Send a later signal to the stack
+    // `other`: once `other` has scaled, the leader must have seen both signals.
     signal(&world, "other", "more").await;
     until_revision(&world, "other", 2).await;
     assert_eq!(world.show("web").await.revision, 1);
@@ -150,8 +150,8 @@ async fn signal_is_processed_once_its_policy_settles() {
     })
     .await;
     signal(&world, "web", "more").await;
-    // Wait until the leader has seen the signal to `web`, which has no visible effect yet. To do
-    // so, signal the stack `other` afterwards and wait for that stack to scale.
+    // The signal to `web` has no visible effect to wait for. Send a later signal to the stack
+    // `other`: once `other` has scaled, the leader must have seen both signals.
     signal(&world, "other", "more").await;
     until_revision(&world, "other", 2).await;
     let cleared = world.client.clear_hook(&id(), &more, "pre-update").await;

@@ -25,8 +25,8 @@ const IMAGE: TypeDescriptor = TypeDescriptor {
     tag: TagLocation::None,
     status: Some(Status {
         field: "status",
-        // `queued` counts as ready although the image has no data yet, because the download only
-        // starts afterwards, in the `complete` step.
+        // A `queued` image has no data yet, but must count as ready. The download is started by
+        // `complete`, which runs only once the image is ready.
         ready: &["queued", "active", "deactivated"],
         failed: &["killed"],
         deletes_async: false,

@@ -15,9 +15,11 @@ const NAMED_TYPES: [&str; 3] = [
     "OS::Nova::HostAggregate",
 ];
 
-/// Determines when two OpenStack resources with equal IDs refer to the same object. Some IDs, such
-/// as names, are unique only within a region. If the object's endpoint was not stored, equal IDs
-/// are assumed to mean the same object.
+/// Returns the scope within which an object's ID is unique.
+///
+/// Some IDs, such as names, are unique only within a region. The region is identified by the
+/// service endpoint that was stored with the object. Without a stored endpoint, the ID is assumed
+/// to be globally unique.
 pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     let (type_name, instance) = (request.type_name, request.instance);
     let id = instance.physical_id.unwrap_or_default();
@@ -36,9 +38,8 @@ pub(crate) fn id_scope(request: IdScopeRequest<'_>) -> IdScope {
     };
     let account = match is_container {
         true => stored.project.clone(),
-        // Key pair names are unique only per user, so include the user in the scope. This is
-        // unnecessary if the ID contains a `/`: the template then sets `user`, and the user is part
-        // of the ID.
+        // Different users can have key pairs with the same name, so the user is part of the scope.
+        // An ID of the form `USER/NAME` already includes the user.
         false => stored.user.clone().filter(|_| !id.contains('/')),
     };
     IdScope::Exclusive {

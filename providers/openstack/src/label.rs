@@ -17,22 +17,18 @@ pub(crate) fn label(ctx: &CallContext, max_bytes: usize) -> String {
     format!("{}{suffix}", &prefix[..prefix.len().min(room)])
 }
 
-/// Returns whether `name` looks like a name that `label` generates for this resource. The part
-/// after the last `-` differs between instances, and is ignored.
+/// Returns whether the `label` function could have generated `name` for any instance of this
+/// resource. Ignores the instance-specific suffix after the last `-`.
 ///
-/// A name that `label` had to truncate never matches, because another resource could have the same
-/// truncated name.
+/// A truncated name never matches, because another resource could have the same truncated name.
 pub(crate) fn is_label_of(ctx: &CallContext, name: &str) -> bool {
     let own = sanitized(&physical_name(ctx));
     let prefix = |name: &str| name.rsplit_once('-').map(|it| it.0.to_owned());
     name.len() == own.len() && prefix(name) == prefix(&own)
 }
 
-/// Undoes the effect of `label` on the `name` in the JSON `candidate`, without modifying the cloud
-/// object.
-///
-/// `label` replaces special characters in a resource's generated name, but adoption searches for
-/// the unmodified name.
+/// Replaces a sanitized name in `candidate` with the original generated name, which is the form
+/// that adoption searches for. Changes only the JSON, not the cloud object.
 pub(crate) fn restore_name(ctx: &CallContext, candidate: &mut Value) {
     if candidate["name"]
         .as_str()

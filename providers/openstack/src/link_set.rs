@@ -20,15 +20,15 @@ use crate::object::descriptor::{TypeDescriptor, string_set};
 use crate::object::tag::require_properties;
 use crate::object::{Call, ObjectRecord, ResourceType, UpdateOutcome};
 
-/// JSON field for the ID of the object that holds the links, such as the router that holds a set of
-/// routes.
+/// JSON field that holds the ID of the target, such as the router to which a set of routes belongs.
 ///
-/// Each `TypeDescriptor` maps the property that names this object to this field. Values are then
-/// compared by ID, so another name for the same object is not a change.
+/// Each `TypeDescriptor` resolves a template property, such as `router`, to this ID. Switching the
+/// property between the router's name and its ID is therefore not a change.
 pub(crate) const TARGET: &str = "anneal:target";
 
-/// Operations on a kind of link. Each link is represented by a string that identifies it uniquely
-/// on its target.
+/// A resource type that adds entries (links) to an existing object (the target), such as routes to
+/// a router or roles to a user. Each link is represented by a string that is unique within its
+/// target.
 #[async_trait]
 pub(crate) trait LinkSet: Send + Sync {
     /// Returns the descriptor that provides the type name.
@@ -41,7 +41,7 @@ pub(crate) trait LinkSet: Send + Sync {
     /// Adjusts the schema that was loaded from `types.json`.
     fn complete_schema(&self, _schema: &mut TypeSchema) {}
 
-    /// Validates constraints on the properties that the schema cannot express.
+    /// Performs any property validation that the schema cannot express.
     fn check(&self, _properties: &Values, _unknown: &[PropertyPath]) -> Vec<Diagnostic> {
         Vec::new()
     }
@@ -55,15 +55,15 @@ pub(crate) trait LinkSet: Send + Sync {
     /// Resolves the ID of the target object.
     async fn target(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure>;
 
-    /// Returns the links that `properties` declare.
+    /// Returns the links that the template asks for, such as its list of routes.
     async fn declared_links(
         &self,
         call: &Call<'_>,
         properties: &Values,
     ) -> Result<BTreeSet<String>, Failure>;
 
-    /// Returns all links on the target, regardless of who added them, or `None` if the target does
-    /// not exist.
+    /// Returns all links that `target` currently has, such as all routes of a router, regardless of
+    /// who added them. Returns `None` if `target` does not exist.
     async fn existing_links(
         &self,
         call: &Call<'_>,
@@ -176,8 +176,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
         _properties: &Values,
         _changed: &BTreeSet<String>,
     ) -> Result<UpdateOutcome, Failure> {
-        // No request is needed here. Only the set of links can change in place, and the `complete`
-        // step adds and removes links after this method returns.
+        // An in-place update only adds and removes links. The `complete` method does that after
+        // this method returns.
         Ok(UpdateOutcome::Applied)
     }
 
@@ -281,8 +281,8 @@ impl<J: LinkSet> ResourceType for LinkSetType<J> {
     }
 
     async fn write_tag(&self, _call: &Call<'_>, _object: &Value) -> Result<(), Failure> {
-        // Write no ownership tag. The tag would end up on the object that holds the links, such as
-        // a router, and that object belongs to another resource.
+        // Write no ownership tag. The only object that could carry the tag is the target, such as a
+        // router, which belongs to another resource.
         Ok(())
     }
 

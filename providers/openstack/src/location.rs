@@ -19,7 +19,8 @@ use crate::ownership::last_reported;
 /// Key of the [`Location`] in an instance's private data, next to the fields of [`ObjectRecord`].
 const KEY: &str = "location";
 
-/// Configuration keys that select a cloud, and with it possibly a project and a region.
+/// Configuration keys that select a cloud. Changing the cloud may also change the project and the
+/// region.
 const CLOUD_KEYS: [&str; 3] = ["cloud", "profile", "auth_url"];
 /// Configuration keys that select a project.
 const PROJECT_KEYS: [&str; 4] = [
@@ -41,8 +42,8 @@ pub(crate) struct Location {
     /// Normalized URLs of the object's service. Empty for older records that stored only
     /// [`ObjectRecord::place`].
     endpoints: BTreeSet<String>,
-    /// Whether the object's location was recorded by a session with the `admin` role, which can see
-    /// objects that are hidden from other users.
+    /// Whether Anneal was logged in with the `admin` role when it stored this location. If so, the
+    /// object may be invisible to a later login without that role.
     ///
     /// `None` for records from older releases, which stored only [`ObjectRecord::place`].
     admin: Option<bool>,
@@ -94,7 +95,7 @@ impl Location {
         self.endpoints.first().map(String::as_str)
     }
 
-    /// Adds the location to the private data of a result.
+    /// Saves this `Location` in `made.private`, the provider's own data about the object.
     pub(crate) fn store(&self, made: &mut ObjectState) {
         if let Ok(mut data) = serde_json::from_slice::<Values>(&made.private) {
             data.insert(KEY.to_owned(), json!(self));
@@ -116,7 +117,8 @@ impl fmt::Display for Location {
     }
 }
 
-/// Returns a stack's provider configuration without the user and secrets.
+/// Flattens a stack's provider configuration and drops its credentials. Of the `auth` section, only
+/// the URL and the project settings are kept.
 pub(crate) fn declared(config: &Value) -> Values {
     let mut config = config.as_object().cloned().unwrap_or_default();
     if let Some(Value::Object(auth)) = config.remove("auth") {
@@ -127,8 +129,8 @@ pub(crate) fn declared(config: &Value) -> Values {
     config
 }
 
-/// Whether the settings that select the project and the region have changed in the stack's provider
-/// configuration since the last operation on the object.
+/// Changes to the stack's provider configuration since the last operation on the object. Each flag
+/// is set if a setting that selects the project or region, respectively, has changed.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct DeclaredChange {
     project: bool,
@@ -162,22 +164,23 @@ impl DeclaredChange {
 /// session is connected to.
 #[derive(Debug)]
 pub(crate) struct Mismatch {
-    /// `true` if the user changed the stack's configuration to another location, so that the object
-    /// should be replaced.
+    /// Whether the user moved the stack to another cloud, region or project by editing its provider
+    /// configuration. If so, the object should be replaced.
     ///
-    /// `false` if the engine's credentials merely point to the wrong location. A replacement would
-    /// then lose the object's data.
+    /// Otherwise, the engine is merely using the wrong credentials, and a replacement would lose
+    /// the object's data.
     pub(crate) is_declared: bool,
-    /// The error to return because the object is in a different location than the session. Unused
-    /// if the user changed the stack's location on purpose, and the operation is part of the
-    /// resulting replacement.
+    /// The error that describes the mismatch. Not returned if the object is being replaced because
+    /// the user moved the stack.
     pub(crate) failure: Failure,
 }
 
-/// Checks that the object of `prior` belongs to the location of `call`'s session.
+/// Checks that `call` is logged in to the cloud, region and project that hold the existing object.
+/// Returns the mismatch, if any.
 ///
-/// Comparing the stored and current values usually suffices. If a region was renamed or an endpoint
-/// has a new URL, the object is read instead, and a missing object counts as a mismatch.
+/// Normally, compares the `Location` stored in `prior` with that of the login. That is inconclusive
+/// if a region was renamed or an endpoint has a new URL. In that case, tries to read the object,
+/// and reports a mismatch if it is missing.
 pub(crate) async fn locate(
     clouds: &Clouds,
     call: &Call<'_>,
@@ -235,9 +238,9 @@ pub(crate) async fn locate(
     if id.is_empty() || kind.read(call, id).await?.is_none() {
         return mismatch(&stored, change.region);
     }
-    // The object exists at the new URL, so the service has probably moved. Remember its old URLs,
-    // but only if the object's ID contains a UUID. An object with the same name or project ID could
-    // also exist in an unrelated cloud.
+    // The object exists at the new URL, so the service has probably moved. Only a UUID proves that:
+    // an unrelated cloud could have an object with the same name or project ID. So record the move
+    // only if the ID contains a UUID.
     if uuids(id).next().is_some() {
         former.add(service, &stored.endpoints);
     }

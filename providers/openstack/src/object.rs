@@ -73,7 +73,8 @@ pub(crate) struct ObjectRecord {
     /// MAC addresses of its interfaces.
     #[serde(default, skip_serializing_if = "Value::is_null")]
     pub(crate) own: Value,
-    /// Whether the object was just imported. Cleared by the update that follows every import.
+    /// Whether the object was imported and has not been updated since. The engine always runs an
+    /// update after an import.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(crate) imported: bool,
     /// The snapshot restores that have already run on this object, oldest first. Each restore
@@ -115,8 +116,8 @@ pub(crate) trait ResourceType: Send + Sync {
     /// Adjusts the schema that was loaded from `types.json`.
     fn complete_schema(&self, _schema: &mut TypeSchema) {}
 
-    /// Validates constraints on the properties that the schema cannot express. Values at `unknown`
-    /// paths are null.
+    /// Performs any property validation that the schema cannot express. `unknown` lists the values
+    /// that are not known yet, which are null in `properties`.
     fn check(&self, _properties: &Values, _unknown: &[PropertyPath]) -> Vec<Diagnostic> {
         Vec::new()
     }
@@ -260,9 +261,8 @@ pub(crate) trait ResourceType: Send + Sync {
         data.cloned().unwrap_or_default()
     }
 
-    /// Returns the value that a successful create with `properties` would have stored in
-    /// `ObjectRecord::own`. If a create is interrupted before storing that data, this result is
-    /// used to delete the object.
+    /// Reconstructs the type-specific data (`ObjectRecord::own`) from `properties`. Needed to
+    /// delete an object if its create was interrupted before that data was stored.
     async fn initial_type_data(
         &self,
         _call: &Call<'_>,
@@ -281,8 +281,8 @@ pub(crate) trait ResourceType: Send + Sync {
         Ok(())
     }
 
-    /// Returns the value of a property that drift detection compares. The last argument is
-    /// [`ObjectRecord::own`].
+    /// Returns the object's current value of `property`, for drift detection. `_own` is the
+    /// type-specific data stored in [`ObjectRecord::own`].
     fn watched_value(&self, object: &Value, property: &str, _own: &Value) -> Option<Value> {
         self.observed_value(object, property)
     }
@@ -308,12 +308,14 @@ pub(crate) trait ResourceType: Send + Sync {
     /// The values come from `resource_data` in the stack export.
     fn restore_exported(&self, _state: &mut ObjectState, _exported: &Values) {}
 
-    /// Whether [`import_id`](Self::import_id) accepts `given` for the object with this physical id.
+    /// Returns whether `given` is an alternative spelling of the physical id `id` that
+    /// [`import_id`](Self::import_id) accepts.
     fn is_import_alias(&self, _given: &str, _id: &str) -> bool {
         false
     }
 
-    /// Compares one property, declared or not, with an object that is about to be imported.
+    /// Compares the desired value of the property `name` with its value on an object that is about
+    /// to be imported. Also called for properties that the template omits.
     async fn compare(
         &self,
         call: &Call<'_>,
@@ -324,8 +326,8 @@ pub(crate) trait ResourceType: Send + Sync {
         by_fields(self, call, object, properties, name).await
     }
 
-    /// During an import, adds Anneal's internal fields to the object's JSON. [`Self::type_data`]
-    /// later builds the data to persist from these fields. Does not modify the object in the cloud.
+    /// During an import, adds the internal fields that [`Self::type_data`] needs to the object's
+    /// JSON. Does not modify the object in the cloud.
     async fn annotate_import(
         &self,
         _call: &Call<'_>,
@@ -340,8 +342,8 @@ pub(crate) trait ResourceType: Send + Sync {
         crate::object::tag::tag_existing(call, self.descriptor(), object).await
     }
 
-    /// Returns whether the type writes the ownership tag with its own code, to a field that
-    /// `TypeDescriptor::tag` does not describe.
+    /// Returns whether this type stores the ownership tag in a custom place, instead of the place
+    /// that `TypeDescriptor::tag` specifies.
     fn has_custom_tag(&self) -> bool {
         false
     }
@@ -427,8 +429,8 @@ pub(crate) async fn update_fields<T: ResourceType + ?Sized>(
     Ok(())
 }
 
-/// Field in an object's JSON that carries type-specific data, such as the links to remove on
-/// deletion. The value is persisted as [`ObjectRecord::own`].
+/// Field in an object's JSON that carries type-specific data, such as the routes that the resource
+/// added to a router. The value is persisted as [`ObjectRecord::own`].
 pub(crate) const TYPE_DATA: &str = "anneal:own";
 
 /// The result of searching for an object that was created by an earlier cluster whose state is

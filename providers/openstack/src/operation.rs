@@ -79,7 +79,7 @@ impl<'a> Operation<'a> {
         Ok(mismatch)
     }
 
-    /// Fails unless the session is connected to the object's location.
+    /// Fails unless Anneal is logged in to the cloud, region and project that hold the object.
     pub(crate) async fn require_same_location(&self) -> Result<(), Failure> {
         match self.mismatch().await? {
             Some(mismatch) => Err(mismatch.failure),
@@ -87,11 +87,11 @@ impl<'a> Operation<'a> {
         }
     }
 
-    /// Detects that the user has moved the stack to another cloud, region or project. In that case,
-    /// returns `provider` as the changed property that forces a replacement.
+    /// Checks whether the user has moved the stack to another cloud, region or project. A move
+    /// replaces the object, so the result is the reason for the replacement: the path `provider`.
     ///
-    /// Returns `None` if the session is in the object's location. Fails if the location differs
-    /// although the stack's configuration has not asked for a move.
+    /// Returns `None` if nothing has moved. Fails if Anneal is logged in to a different location,
+    /// but the stack's configuration has not asked for a move.
     pub(crate) async fn declared_move(&self) -> Result<Option<Vec<PropertyPath>>, Failure> {
         match self.mismatch().await? {
             None => Ok(None),

@@ -17,7 +17,8 @@ use crate::object::tag::TagLocation;
 pub struct Orchestration(Arc<Cloud>);
 
 impl Orchestration {
-    /// Logs in to the cloud that `OS_CLOUD`, or `OS_AUTH_URL` and the related variables, select.
+    /// Logs in to the cloud configured in the environment: either `OS_CLOUD`, or `OS_AUTH_URL` and
+    /// the related variables.
     ///
     /// # Errors
     ///

@@ -9,9 +9,9 @@ use anneal_provider::{ComesAfter, TypeSchema};
 /// the subnets with the same `network`.
 pub(crate) type ImplicitDependency = (&'static str, &'static str, &'static str);
 
-/// Declares that resources of this type are created after certain related resources, even without a
-/// reference in the template. A property name such as `network` in `after` also matches its
-/// deprecated alias, `network_id`.
+/// Adds the implicit dependencies in `after` to the schema, such as "a port waits for the subnets
+/// of its network". Each property name also matches its deprecated alias, so `network` matches
+/// `network_id`.
 pub(crate) fn comes_after(schema: &mut TypeSchema, after: &[ImplicitDependency]) {
     let with_aliases = |property_path: &str| {
         let word = |word: &str| match word {

@@ -53,18 +53,18 @@ pub(crate) async fn objection(
         let reason = || format!("the id now belongs to another object (`{field}` differs)");
         return Ok((was.trim() != is.trim()).then(reason));
     }
-    // Allow the deletion if the ownership tag names this instance, or is unchanged since this
-    // instance last saw the object. An immutable object cannot be retagged on import, so its tag
-    // still names the previous owner.
+    // Allow the deletion if the ownership tag names this instance, or matches the tag in the stored
+    // attributes. The second case covers imported objects that are immutable, and so keep their
+    // previous owner's tag.
     let reported_owner = owner(descriptor, reported);
     Ok(match owner(descriptor, &object) {
         Some(owner) if owner == call.ctx.instance_id || Some(owner) == reported_owner => None,
         Some(owner) => Some(format!(
             "the object is tagged as belonging to instance {owner}"
         )),
-        // The object has no ownership tag. Allow the deletion if the object had no tag before
-        // either, or if the cloud generated its ID. Generated IDs are never reused, so this is the
-        // same object, and a user has merely removed the tag.
+        // An untagged object may be deleted in two cases. Either the stored attributes have no tag
+        // to expect, or the cloud generated the object's ID. Generated IDs are never reused, so
+        // this is the same object, and a user has merely removed the tag.
         None if reported_owner.is_none() || is_generated(descriptor, id) => None,
         None => Some(
             "the object has no ownership tag and may have been recreated outside this stack".into(),
@@ -74,8 +74,9 @@ pub(crate) async fn objection(
 
 /// Fails if another instance has imported `object`, as shown by a changed ownership tag.
 ///
-/// Updating such an object would revert the new owner's changes. This instance would also remember
-/// the new tag as expected, and [`objection`] would then let it delete the object.
+/// An update would revert the new owner's changes. It would also save the new tag in this
+/// instance's attributes. The ownership check before a delete ([`objection`]) trusts the saved tag,
+/// so this instance could then delete the object.
 pub(crate) fn require_not_imported(
     call: &Call<'_>,
     descriptor: &TypeDescriptor,

@@ -342,9 +342,9 @@ impl Provider for OpenStackProvider {
     }
 
     fn duplicate_risk(&self, _type_name: &str, _properties: &Values) -> Option<String> {
-        // No warning is needed, because adoption never overlooks an existing object and creates a
-        // second. Every object can be found by its ownership tag, its name or the objects that it
-        // links. An ambiguous match is an error.
+        // Adoption cannot miss an existing object, so duplicates are not a risk. Every object can
+        // be found by its ownership tag or name, and an association by the objects that it
+        // connects. An ambiguous match is an error.
         None
     }
 

@@ -156,7 +156,8 @@ impl ResourceType for Quota {
         given: &str,
         properties: &Values,
     ) -> Result<Option<String>, Failure> {
-        // Heat exports a generated name as the ID, so take the project from the properties.
+        // A quota's physical ID is the ID of its project. Heat exports a generated name instead, so
+        // look up the project from the properties.
         let project = self.project(call, properties).await?;
         Ok(names_only(given, &project).then_some(project))
     }

@@ -32,11 +32,11 @@ const NAME_MAX_BYTES: usize = 256;
 /// The header that holds a container's ownership tag.
 const TAG_HEADER: &str = "x-container-meta-anneal";
 
-/// Field of a container's JSON for the Swift response headers that are for internal use. These
-/// headers are not exposed as attributes of the resource.
+/// Key under which a container's JSON holds the Swift headers that must not be exposed as resource
+/// attributes.
 const PRIVATE_HEADERS: &str = "anneal:headers";
 
-/// Headers that describe a response instead of the container.
+/// Generic HTTP response headers, which carry no information about the container.
 const RESPONSE_HEADERS: [&str; 5] = [
     "connection",
     "date",

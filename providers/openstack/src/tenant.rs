@@ -36,7 +36,8 @@ type TtlCache<K, V> = Mutex<HashMap<K, (Instant, V)>>;
 pub struct Keystone {
     /// Credentials of the trustee, the user to whom callers delegate their roles.
     pub(crate) trustee: CloudEntry,
-    /// The trustee's settings for its default region.
+    /// Login settings of the trustee, in its default region. The trustee is the account that acts
+    /// on behalf of users through Keystone trusts.
     settings: Settings,
     url: Url,
     /// A client without a token. Each request carries its own token.

@@ -76,8 +76,9 @@ pub trait Progress: Send + Sync {
     /// the call is lost.
     fn physical_id(&self, physical_id: &str);
 
-    /// Reports whether the call is now only waiting. A waiting call needs no connection and does
-    /// not count against the engine's concurrency limit.
+    /// Reports whether the call is idle while it waits for an external operation, such as a server
+    /// build. A waiting call needs no connection and does not count against the engine's
+    /// concurrency limit.
     fn waiting(&self, _waiting: bool) {}
 
     /// Reports a warning for the operator. The call may still succeed.
@@ -119,8 +120,8 @@ pub struct CallContext {
     /// A token that increases with every assignment for this instance. Reads without an assignment,
     /// such as background refreshes, use 0.
     pub fencing_token: u64,
-    /// Whether the instance is pinned to this host, or this call checks on an interrupted call that
-    /// ran on this host.
+    /// Whether earlier work on this instance is known to have run on this host. Set if the instance
+    /// is pinned to this host, or when recovering from a call that was interrupted on this host.
     ///
     /// Some providers write a local file before they act. If this flag is set, a missing file
     /// proves that the action never started.
@@ -156,8 +157,10 @@ pub struct CallContext {
 
 impl CallContext {
     /// Returns `true` if `instance_id`, taken from an object's ownership tag, was issued by another
-    /// cluster. Only then can the object have been left behind by a lost cluster. An object tagged
-    /// by this cluster belongs to another of its resources.
+    /// cluster.
+    ///
+    /// Only such an object can be left over from a cluster whose state was lost. An object tagged
+    /// by the current cluster already has an owner here.
     pub fn is_of_another_cluster(&self, instance_id: &str) -> bool {
         let cluster = |id: &str| id.rsplit_once('-').map(|(cluster, _)| cluster.to_owned());
         cluster(instance_id) != cluster(&self.instance_id)
@@ -199,7 +202,8 @@ impl CallContext {
         }
     }
 
-    /// Reports whether the call is now only waiting. See [`Progress::waiting`].
+    /// Reports whether the call is idle while it waits for an external operation. See
+    /// [`Progress::waiting`].
     pub fn report_waiting(&self, waiting: bool) {
         if let Some(progress) = &self.progress {
             progress.waiting(waiting);

@@ -173,9 +173,12 @@ impl Provider for CommandProvider {
                 because: Some(because),
             });
         }
-        // Decide whether an interrupted action has completed. `read` proves only that the object
-        // exists, so updates and deletes count as incomplete. A create may also have stopped
-        // halfway, and counts as incomplete if an `update` command is available to finish the job.
+        // The object exists. Decide whether that means that the interrupted action, if any, has
+        // completed.
+        //
+        // A delete clearly has not. An update cannot be confirmed, because the object existed
+        // before as well. A create may have stopped halfway: report it as incomplete if an `update`
+        // command can finish the job, and as complete otherwise.
         let as_aimed = match request.aim.map(|aim| aim.action) {
             None => true,
             Some(ActionKind::Create) => spec.update.is_none(),
@@ -322,11 +325,11 @@ impl Provider for CommandProvider {
     }
 }
 
-/// Succeeds if an interrupted `create` command certainly never started. Called when this host lacks
-/// the record that is written before the command runs.
+/// Fails if an interrupted `create` command may have started. Called when this host has no record
+/// of the command.
 ///
-/// The missing record is proof only if the interrupted call ran on this host (`ctx.host_bound`).
-/// Otherwise the command may have run elsewhere, and this function fails.
+/// The record is written before the command runs, so the command never started on this host. But
+/// unless `ctx.host_bound` is set, it may have run on another host.
 fn ensure_never_started(ctx: &CallContext) -> Result<(), Failure> {
     if ctx.host_bound {
         Ok(())

@@ -28,7 +28,7 @@ impl PropertyDigests {
         )
     }
 
-    /// Records the value of the property `name` in `properties` as applied.
+    /// Stores the digest of `properties[name]`, or removes the digest if that property is unset.
     pub fn record(&mut self, name: &str, properties: &Values) {
         match properties.get(name).filter(|value| !value.is_null()) {
             Some(value) => self.0.insert(name.to_owned(), value_digest(value)),

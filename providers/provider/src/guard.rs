@@ -26,7 +26,8 @@ pub(crate) use engine_side::{CommandExit, GuardedCommand, run};
 pub(crate) use start::{start_arguments, start_main};
 pub(crate) use watch::guard_main;
 
-/// The hidden subcommand that runs the guard.
+/// The hidden subcommand that starts a guard: a process that runs a command and kills it if the
+/// engine dies or its lease expires.
 pub(crate) const GUARD_SUBCOMMAND: &str = "guard";
 /// The hidden subcommand that checks the lease and then executes the command.
 pub(crate) const START_SUBCOMMAND: &str = "guard-start";
@@ -78,7 +79,8 @@ struct LeaseRenewal {
 /// The outcome of a command, which the guard process writes to its stdout for the engine.
 #[derive(Clone, Debug, PartialEq, Serialize, Deserialize)]
 enum GuardReport {
-    /// The command did not start. `busy` is set if another guard holds the instance lock.
+    /// The command did not start. `busy` is set if another command for the same instance still
+    /// holds the instance lock.
     NotStarted { busy: bool, message: String },
     /// The engine's lease expired. `before` is `true` if that happened before the command could
     /// start, and `false` if the guard killed the running command.
@@ -103,7 +105,7 @@ pub(crate) enum Termination {
     Exited(i32),
     /// The command was killed by this signal.
     Signalled(i32),
-    /// The guard killed the command after its timeout.
+    /// The command exceeded its timeout and was killed.
     TimedOut {
         /// The time for which the command ran.
         after_ms: u64,

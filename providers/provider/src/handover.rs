@@ -24,16 +24,18 @@ pub enum HandoverStep<'a> {
     /// The new object is about to be created. The old object must release anything that the new
     /// object needs, such as ports. An error fails the create.
     ///
-    /// A rollback also sends this step, with the roles of the objects swapped, and ignores errors.
+    /// A rollback runs this step in reverse, so that the new object releases them for the old
+    /// object. Errors are ignored in that case.
     Release {
-        /// The properties of the successor.
+        /// The properties of the new object.
         successor: &'a Values,
     },
-    /// The replacement object was not created, or has been deleted. Give the old object back the
-    /// attachments that [`Release`](Self::Release) removed. An error in this step is only logged.
+    /// The replacement object was not created, or has been deleted. The provider must undo
+    /// [`Release`](Self::Release), for example by reattaching ports to the old object. An error in
+    /// this step is only logged.
     Restore,
-    /// The object is about to be deleted and then recreated, because the template still declares
-    /// its resource. The provider must protect any data that the new object should inherit. An
-    /// error fails the delete.
+    /// The object is about to be deleted, and will then be recreated. The provider must keep the
+    /// delete from destroying data that the new object needs, such as a server's volumes. An error
+    /// fails the delete.
     Preserve,
 }

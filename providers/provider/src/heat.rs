@@ -72,8 +72,8 @@ fn id_of(ctx: &CallContext, prior: Option<Prior<'_>>) -> String {
 
 /// Returns the physical id for an imported resource, normally the id in `request`.
 ///
-/// A resource that had no physical id is imported with its name as the id. A new id is generated in
-/// that case.
+/// If the resource had no physical id, `request` holds the resource's name as a placeholder. In
+/// that case, generates an id.
 fn imported_id(ctx: &CallContext, request: &ImportRequest<'_>) -> String {
     match *request.physical_id == *ctx.resource {
         true => physical_name(ctx),

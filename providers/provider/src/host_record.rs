@@ -103,15 +103,14 @@ impl HostRecord {
             if displaced == expected {
                 return Ok(());
             }
-            // The record did not have the expected content, so another writer has just replaced it.
-            // The swap above moved that newer version into the temporary file. Loop and swap again
-            // to put the newer version back.
+            // Another writer updated the record just before the swap, so the temporary file now
+            // holds that writer's newer version. Swap again to put that version back.
             expected = std::mem::replace(&mut installed, displaced);
         }
     }
 
-    /// Removes the record. Errors are ignored, because only the deleted instance would read a
-    /// leftover record.
+    /// Removes the record. Errors are ignored: the record's instance has been deleted, so nothing
+    /// will read a leftover file.
     pub(crate) fn remove(&self) {
         let _ = as_member(|| fs::remove_file(&self.path));
     }

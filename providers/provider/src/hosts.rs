@@ -95,7 +95,7 @@ pub trait PluginPeers: Send + Sync {
 pub trait Hosts: Send + Sync {
     /// Selects a plugin version for a template. Keeps the previous selection, `before`, if it still
     /// satisfies `versions`, and otherwise picks the newest matching version. The caller stores the
-    /// selection in the provider configuration of the plugin's resources.
+    /// result in the provider configuration of each resource that uses the plugin.
     ///
     /// # Errors
     ///

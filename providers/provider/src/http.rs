@@ -102,8 +102,8 @@ impl HttpSpec {
         )
     }
 
-    /// Returns the object's id, normally `physical_id`. If that id is unknown, an object at a fixed
-    /// URL uses the URL as its id. An object that needs a server-assigned id gets an empty string.
+    /// Returns `physical_id`, falling back to the object's URL. If the URL itself needs a
+    /// server-assigned id, the fallback is an empty string.
     fn id_or_url(&self, physical_id: Option<&str>) -> String {
         let place = || {
             if self.needs_id() {
@@ -121,8 +121,9 @@ impl HttpSpec {
         response: Option<&ApiResponse>,
         before: Option<&Values>,
     ) -> ObjectState {
-        // Start from the previous attributes, because the response to an update may omit fields. A
-        // read-only resource (no `create`) always gets a complete response, which replaces them.
+        // Start from the previous attributes, because the response to an update may omit fields.
+        // For a read-only resource (no `create`), every response is complete, so start from
+        // scratch.
         let before = before.filter(|_| self.create.is_some() || response.is_none());
         let mut attributes = before.cloned().unwrap_or_default();
         if let Some(response) = response {
@@ -167,10 +168,11 @@ fn drifted_fields(
         .unwrap_or_default()
 }
 
-/// Returns the settings with which to read the object.
+/// Returns the spec to use for reading the object.
 ///
-/// After an interrupted call, that call's properties are preferred. The next choice is the last
-/// applied spec. The last resort is whichever properties of the interrupted call are still known.
+/// After an interrupted call, uses that call's properties if all of them are known. Otherwise uses
+/// the last applied spec. If neither exists, builds a partial spec from the subset of properties
+/// that is known.
 fn spec_for_read(request: &ReadRequest<'_>) -> Result<HttpSpec, Failure> {
     let intended = request.aim.and_then(|aim| aim.properties);
     let intended = intended.map(HttpSpec::parse).transpose()?;
@@ -371,8 +373,9 @@ impl Provider for HttpProvider {
             return self.read(ctx, request).await;
         }
         let spec = spec_for_read(&request)?;
-        // If `lost` is set, `find` may resend the interrupted create. That needs the original
-        // request body, so set `lost` only if the interrupted call's properties are known.
+        // Passing the interrupted action as `lost` allows `find` to resend the create request.
+        // Allow that only if the call's properties are known, because they are needed to rebuild
+        // the request body.
         let known = request.aim.filter(|aim| aim.properties.is_some());
         let lost = known.map(|aim| aim.action);
         match self.find(ctx, &spec, lost).await? {

@@ -3,8 +3,8 @@
 
 use crate::request::{Prior, Values};
 
-/// Tells the cluster when two resources with equal physical ids refer to the same object. Their
-/// scopes must match too.
+/// The scope within which a physical id is unique. Two resources refer to the same object only if
+/// both their ids and their scopes match.
 ///
 /// The `location` and `account` fields may contain secrets, because the cluster stores only their
 /// digests. A provider must compute both fields in the same way in every release.
@@ -23,20 +23,20 @@ pub enum IdScope {
         /// Identifies the place within which the ids are unique, such as the URL of a REST
         /// collection.
         location: String,
-        /// The account that owns the object, if each account at the location has its own ids. An
-        /// empty string matches every account.
+        /// The account that owns the object, for services where different accounts can use the same
+        /// id. An empty string matches every account.
         account: String,
     },
-    /// Several instances may have the same id without a conflict, because ids are arbitrary text.
+    /// Ids are arbitrary text, so equal ids are never reported as a conflict.
     ///
-    /// Instances with the same id, `location` and `account` would all delete the same object. The
-    /// provider's delete is therefore called only when the last of them is removed.
+    /// Instances with the same id, `location` and `account` share an object, as with a reference
+    /// count. The provider's delete is called only when the last of them is removed.
     Shared {
         /// The inputs that, together with the id, determine which object a delete call removes. An
         /// example is the text of a `delete` command.
         location: String,
-        /// Other inputs that might affect which object a delete call removes, such as a command's
-        /// working directory. An empty string matches any other value of this field.
+        /// Context that might also affect which object is deleted, such as a command's working
+        /// directory. An empty string is a wildcard when scopes are compared.
         account: String,
     },
 }
@@ -46,9 +46,8 @@ pub enum IdScope {
 pub struct IdScopeRequest<'a> {
     /// The resource type.
     pub type_name: &'a str,
-    /// The stored state of the instance whose scope is requested. Before its create has succeeded,
-    /// only `properties` is filled in, so the provider must not rely on a physical id or private
-    /// data.
+    /// The instance's stored state. Until the create has succeeded, only `properties` is filled in,
+    /// so the provider must not rely on a physical id or private data.
     pub instance: Prior<'a>,
     /// The stack's name.
     pub stack: &'a str,
@@ -63,7 +62,8 @@ pub struct OccupantRequest<'a> {
     pub type_name: &'a str,
     /// The desired properties.
     pub properties: &'a Values,
-    /// Whether the operator asked to import or adopt the object, regardless of the properties.
+    /// Whether the operator explicitly asked to import or adopt the object. The request applies
+    /// even without a property such as `adopt: true`.
     pub importing: bool,
 }
 

@@ -15,7 +15,8 @@ use crate::schema::{SUSPENDED, TERRAFORM_PROPERTY};
 pub struct IgnoredPaths(Vec<Vec<String>>);
 
 impl IgnoredPaths {
-    /// Parses JSON pointers into the properties. The empty pointer selects all properties.
+    /// Parses the paths to ignore from JSON pointers, such as `/body/name`. Each pointer is
+    /// relative to the resource's properties, so the empty pointer selects all of them.
     pub fn from_pointers(pointers: impl IntoIterator<Item = impl AsRef<str>>) -> Self {
         let paths = pointers.into_iter();
         Self(paths.map(|pointer| segments(pointer.as_ref())).collect())
@@ -54,9 +55,10 @@ impl IgnoredPaths {
     /// Copies the values at the ignored paths from `source` to `target`. A map key that `source`
     /// lacks is removed from `target`, but list items are never added or removed.
     ///
-    /// Two internal properties are special. [`SUSPENDED`] is never copied, because the stack
-    /// controls it. [`TERRAFORM_PROPERTY`] records the types of other properties, and a type is
-    /// copied only if its whole property is ignored.
+    /// The internal property [`SUSPENDED`] is never copied, because the stack controls it.
+    ///
+    /// When a whole property is copied, so is its Terraform type, which is stored in the internal
+    /// property [`TERRAFORM_PROPERTY`].
     pub fn copy(&self, source: &Values, target: &mut Values) {
         let is_reserved = |name: &str| name == SUSPENDED || name == TERRAFORM_PROPERTY;
         for path in &self.0 {
@@ -149,8 +151,8 @@ impl<'a> AcceptRequest<'a> {
     }
 }
 
-/// The response to an `AcceptRequest`: the instance's state, rewritten as if the object's current
-/// values at the ignored paths had been applied.
+/// The response to an `AcceptRequest`: a copy of the instance's state in which each ignored
+/// property has the object's current value. Those values then no longer look like drift.
 #[derive(Clone, Debug, PartialEq)]
 pub struct Accepted {
     /// The [applied](AcceptRequest::applied) properties, with current values at the ignored paths.

@@ -1,8 +1,8 @@
 //! Per-instance records on the host, written before a create and removed after the delete.
 //!
 //! If a create is interrupted or its result is lost, the cluster has no private data for the
-//! instance. The record still lets the provider find and delete the object. A create without a
-//! record never started on this host.
+//! instance. The record still lets the provider find and delete the object. If no record exists,
+//! the create never started on this host.
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
@@ -25,7 +25,7 @@ impl InstanceRecords {
         HostRecord::at(&ctx.host_dir, format!("{}/{name}", self.kind))
     }
 
-    /// Writes the record of the calling instance durably.
+    /// Durably writes the record for `ctx.instance_id`.
     pub(crate) fn save<T: Serialize>(self, ctx: &CallContext, record: &T) -> Result<(), Failure> {
         self.save_as(ctx, &ctx.instance_id, record)
     }
@@ -46,7 +46,7 @@ impl InstanceRecords {
         })
     }
 
-    /// Reads the record of the calling instance, or returns `None` if this host has no record.
+    /// Reads the record for `ctx.instance_id`, or returns `None` if this host has no record.
     ///
     /// # Errors
     ///
@@ -68,7 +68,7 @@ impl InstanceRecords {
         Ok(read.and_then(|bytes| from_private(&bytes)))
     }
 
-    /// Encrypts the calling instance's record if the record is still in plaintext.
+    /// Encrypts the record for `ctx.instance_id` if the record is still in plaintext.
     ///
     /// Records of other instances are not touched. They may belong to another cluster on this host,
     /// which has a different key or no key.
@@ -77,7 +77,7 @@ impl InstanceRecords {
         let _ = self.record(ctx, &ctx.instance_id).seal(&ctx.seals);
     }
 
-    /// Removes the record of the calling instance.
+    /// Removes the record for `ctx.instance_id`.
     pub(crate) fn remove(self, ctx: &CallContext) {
         self.remove_as(ctx, &ctx.instance_id);
     }

@@ -48,8 +48,8 @@ pub mod value;
 mod wait;
 
 pub use aliases::*;
-/// Encryption key types: the key set in [`CallContext::seals`], and the write-only key given to
-/// child processes.
+/// Encryption key types. `Seals` holds the keys in [`CallContext::seals`], and `WriteKey` is the
+/// write-only key for child processes.
 pub use anneal_seal::{Seals, WriteKey};
 pub use call::{
     BootTime, CallContext, ChangeListener, HOST_DIR_VARIABLE, Progress, default_host_dir,

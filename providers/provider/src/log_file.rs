@@ -224,8 +224,8 @@ impl LogFile {
     }
 }
 
-/// Drops the first line of `end`, the tail of a log, unless no other line follows. That line may
-/// start in the middle of a secret, which redaction would then fail to recognize.
+/// Drops the first line of `end`, the tail of a log. That line may start in the middle of a secret,
+/// which redaction would then fail to recognize. If `end` has only one line, the line is kept.
 fn skip_partial_line(end: &[u8]) -> &[u8] {
     let cut = end.iter().position(|byte| *byte == b'\n');
     match cut.map(|newline| &end[newline + 1..]) {
@@ -355,7 +355,8 @@ mod tests {
         let open = LogFile::at(sealed.path.clone(), &Seals::default());
         writer(&open).append(b"swordfish\n\0half of");
         assert!(leaks_secret());
-        // A writer with a key appends to the plaintext file. The older output is encrypted later.
+        // Simulate enabling encryption: append encrypted output to the existing plaintext log. The
+        // older output stays in plaintext until `seal_plaintext` runs.
         writer(&sealed).append(b" a line\n");
         let all = || {
             sealed

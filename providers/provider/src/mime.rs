@@ -18,7 +18,7 @@ pub enum Part {
         /// The content of the part.
         text: String,
     },
-    /// A complete part from another message, including its headers.
+    /// A part that is copied verbatim, with its headers, from an existing MIME message.
     Whole(String),
 }
 
@@ -39,9 +39,10 @@ pub fn message(parts: &[Part]) -> String {
     if encoded.len() <= MAX_BYTES {
         return encoded;
     }
-    // The base64-encoded message exceeds Nova's size limit, so leave parts unencoded where
-    // possible. This different output causes no updates of existing servers: Nova would have
-    // rejected the oversized message, so no server uses it.
+    // The message exceeds Nova's size limit, so save space by skipping base64 where possible.
+    //
+    // Changing the encoding would normally update existing servers. That cannot happen here,
+    // because Nova would have refused to create a server with the oversized message.
     render(parts, true)
 }
 

@@ -478,7 +478,8 @@ impl Provider for ProcessProvider {
             let object = spec.to_object(id_of(ctx, prior), &record.state());
             return Ok(Observed::present(object, differences));
         }
-        // The command and environment may contain secrets, so omit them from the difference.
+        // The command and environment may contain secrets, so report the drift without their
+        // values.
         if !matches_spec(&record, &spec)? {
             differ(
                 "command",

@@ -20,6 +20,9 @@ use crate::schema::TypeSchema;
 
 /// Creates, reads, updates and deletes the objects of one or more resource types.
 ///
+/// Three methods inspect an object. `read` fetches it by physical id, `look_up` searches for its
+/// id, and `look` determines its state after an interrupted call.
+///
 /// # Contract
 ///
 /// * Calls for the same instance never overlap while the engine holds its lease. Calls for
@@ -82,12 +85,12 @@ pub trait Provider: Send + Sync {
         true
     }
 
-    /// Whether the provider wants incomplete properties when it checks the outcome of an
+    /// Returns whether the provider can use partly known properties to check the outcome of an
     /// interrupted call.
     ///
-    /// By then, a property may refer to a value that is no longer known. If this method returns
-    /// `true`, [`PartialProperties`](crate::PartialProperties) includes the property, with null for
-    /// the unknown value. Otherwise the property is omitted.
+    /// For example, one entry of a map may refer to a value that is no longer available. If this
+    /// method returns `true`, [`PartialProperties`](crate::PartialProperties) includes the map,
+    /// with null for that entry. Otherwise the whole property is omitted.
     fn probes_with_partial_values(&self) -> bool {
         false
     }
@@ -120,8 +123,8 @@ pub trait Provider: Send + Sync {
     /// applied. The engine passes the copy to the next update or read, so the values are neither
     /// reverted nor reported as drift.
     ///
-    /// Returns `None` if the object is absent or the provider cannot read such values. An update
-    /// then receives the last applied values at the ignored paths.
+    /// Returns `None` if the object is absent or the provider cannot read such values. In that
+    /// case, the engine falls back to the last applied values for the ignored paths.
     async fn accept_changes(
         &self,
         _ctx: &CallContext,
@@ -133,7 +136,7 @@ pub trait Provider: Send + Sync {
     /// Reads the object identified by a resource's `external_id`.
     ///
     /// No instance owns this object, so ownership tags must be ignored, and required properties may
-    /// be missing. The request's `aim` is set during a create or update, and is `None` during a
+    /// be missing. `request.aim` describes the create or update in progress, and is `None` during a
     /// refresh.
     async fn read_external(
         &self,
@@ -177,12 +180,12 @@ pub trait Provider: Send + Sync {
         }
     }
 
-    /// Searches for an object that a lost cluster created for the same resource, and returns its
-    /// physical id if it still exists.
+    /// Returns the physical id of an object that another cluster created for the same resource.
+    /// Used to adopt existing objects after a cluster's state was lost.
     ///
-    /// The object is recognized by another cluster's ownership tag or, for types without tags, by
-    /// its location. If several objects match, return a failure that lists them. Must have no side
-    /// effects.
+    /// The object is recognized by the other cluster's ownership tag or, for types without tags, by
+    /// its location. If several objects match, the method must fail and list them. Must have no
+    /// side effects.
     async fn left_by_another_cluster(
         &self,
         _ctx: &CallContext,
@@ -191,12 +194,11 @@ pub trait Provider: Send + Sync {
         Ok(None)
     }
 
-    /// Returns a warning for the plan if adoption might overlook an existing object, and create a
-    /// duplicate.
+    /// Returns a warning for the plan if Anneal might create a duplicate of an object that is left
+    /// over from another cluster.
     ///
-    /// The object in question was created by a cluster whose state is lost. Return `None` if
-    /// [`left_by_another_cluster`](Self::left_by_another_cluster) reliably finds such an object.
-    /// Property values that are not known yet are null.
+    /// Returns `None` if [`left_by_another_cluster`](Self::left_by_another_cluster) reliably finds
+    /// such objects. Property values that are not known yet are null.
     fn duplicate_risk(&self, type_name: &str, _properties: &Values) -> Option<String> {
         Some(format!(
             "the provider of {type_name} cannot reliably find an object without its id"
@@ -229,8 +231,10 @@ pub trait Provider: Send + Sync {
     }
 
     /// Returns an extra key that tells objects apart when their type and physical id are equal. The
-    /// argument is the object's [exported data](Self::handed_on). The default, an empty string,
-    /// suits providers whose ids are unique.
+    /// default, an empty string, suits providers whose ids are unique.
+    ///
+    /// `_known` is the provider's data about the object in a stack export, as produced by
+    /// [`handed_on`](Self::handed_on).
     fn identity(&self, _known: &[u8]) -> String {
         String::new()
     }

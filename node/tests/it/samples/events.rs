@@ -59,7 +59,8 @@ pub(crate) fn all() -> Vec<Sample<Event>> {
     all
 }
 
-/// Returns batches of events that share a log entry and a stack.
+/// Returns sample batches of events. All events in a batch come from the same log entry and belong
+/// to the same stack.
 pub(crate) fn entry_batches() -> Vec<Sample<Vec<Event>>> {
     let first = all().remove(0).value;
     let later = Event {

@@ -413,8 +413,8 @@ impl Cloud {
             .collect())
     }
 
-    /// Lists the objects that match a query, rechecking the filters on the client. Follows only the
-    /// service's pagination links, so a short listing costs a single request.
+    /// Lists the objects that match a query, rechecking the filters on the client. Requests another
+    /// page only if the response links to it, so a short listing costs a single request.
     pub(crate) async fn list(
         &self,
         collection: &Collection,

@@ -19,8 +19,8 @@ use crate::cloud::config::settings::Settings;
 const FIRST_PAUSE: Duration = Duration::from_secs(60);
 /// Factor by which the pause grows with each further rejection.
 const PAUSE_GROWTH: u32 = 4;
-/// Maximum delay between login attempts. The cap ensures that an unlocked account is used again
-/// without restarting the engine.
+/// Maximum delay between login attempts. If an account was locked and is later unlocked, the engine
+/// logs in again within this time, without a restart.
 const LONGEST_PAUSE: Duration = Duration::from_secs(60 * 60);
 /// How long a successful login counts as proof that an account's credentials are valid. During this
 /// time, logins to the account may run concurrently instead of one at a time.

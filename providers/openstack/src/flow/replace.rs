@@ -96,8 +96,8 @@ impl Flow<'_> {
             attributes: prior.attributes,
         };
         // `Restore` gives the old object its ports or addresses back after a failed replacement.
-        // Retry that step here, because the engine only logs its failure. The engine retries the
-        // other steps itself.
+        // The engine retries the other steps, but only logs a failed `Restore`, so retry that step
+        // here.
         if matches!(step, HandoverStep::Restore) {
             for pause in RESTORE_PAUSES {
                 match self.kind.hand_over(&self.call, &predecessor, step).await {

@@ -48,7 +48,7 @@ const fn link(
     }
 }
 
-/// Returns the link resource types.
+/// Returns the resource types that connect two existing objects, such as a router and a subnet.
 pub(super) fn resource_types() -> Vec<Box<dyn ResourceType>> {
     vec![
         Box::new(RouterInterface),
@@ -76,8 +76,8 @@ async fn id_of(
     id.ok_or_else(|| Failure::refused(format!("property `{name}` must not be empty")))
 }
 
-/// Returns the properties, or fails if they are unknown. A link can only be identified by its
-/// properties.
+/// Returns the properties, or fails if they are unknown. An association, such as a router
+/// interface, can only be found through the objects that its properties name.
 fn require_link_properties(properties: Option<&Values>) -> Result<&Values, Failure> {
     properties.ok_or_else(|| {
         Failure::cannot_tell(

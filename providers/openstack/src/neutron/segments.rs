@@ -14,8 +14,8 @@ pub(super) fn are_visible(object: &Value) -> bool {
     object.get("provider:network_type").is_some() || object.get("segments").is_some()
 }
 
-/// Lists the network's segments into `network[TYPE_DATA]`. That field is persisted, so a refresh
-/// does not need an extra request for each network.
+/// Fetches the network's segments and stores them in `network[TYPE_DATA]`. That field is persisted,
+/// so a refresh does not need an extra request for each network.
 ///
 /// As in Heat, the unnamed segment that Neutron creates with the network comes first.
 pub(super) async fn annotate(call: &Call<'_>, network: &mut Value) -> Result<(), Failure> {

@@ -7,11 +7,14 @@ use crate::object::compare::satisfies;
 
 const BINDING_PROFILE: &str = "binding:profile";
 
-/// Returns `properties` with only those `value_specs` that an update of `object` needs to send.
+/// Returns a copy of `properties` with `value_specs` prepared for an update of `object`.
 ///
-/// Neutron rejects a read-only field even if its value stays the same, so entries that the object
-/// already has are dropped. A port's binding profile is merged into the current profile, because
-/// Nova stores the PCI address of an SR-IOV port there. A null value removes a key of the profile.
+/// Entries that already match the object are dropped, because Neutron rejects a read-only field
+/// even if its value stays the same.
+///
+/// A port's binding profile is merged with the current profile, to preserve the PCI address that
+/// Nova stores there for an SR-IOV port. To remove a key from the profile, the template sets it to
+/// null.
 pub(super) fn for_update(object: &Value, properties: &Values) -> Values {
     let mut properties = properties.clone();
     if let Some(Value::Object(specs)) = properties.get_mut("value_specs") {

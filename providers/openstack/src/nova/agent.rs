@@ -1,8 +1,10 @@
 //! Configures a server's agent (`os-collect-config`) to poll the cluster for software deployments.
 //!
-//! The agent's token is sent only to the server, in the user data. The server's metadata holds a
-//! digest of the token, so the cluster recognizes the token even if the server was recovered by a
-//! probe. This module knows nothing about the deployments themselves.
+//! The agent authenticates with a token, which is sent only to the server, in the user data. The
+//! cluster verifies the token against a digest. That digest is stored in the server's metadata, so
+//! Anneal can read it back if the result of the create is lost.
+//!
+//! This module knows nothing about the deployments themselves.
 
 use anneal_provider::mime::Part;
 use anneal_provider::value::as_text;
@@ -11,8 +13,8 @@ use serde_json::{Value, json};
 
 use crate::cloud::exchange::url_encode;
 
-/// The server metadata key, and the attribute, under which Anneal stores a digest of the token that
-/// the server's deployment agent authenticates with.
+/// Key for the digest of the deployment agent's token. Used in both the server's metadata and the
+/// resource's attributes.
 pub(super) const DIGEST: &str = agent::TOKEN_DIGEST;
 
 /// Paths inside a server from which `os-collect-config` may read its initial configuration,

@@ -1,6 +1,7 @@
 //! `OS::Nova::Flavor`. Requires the admin role.
 //!
-//! The flavor ID is declared or derived from the instance, so a lost create can be found by ID.
+//! The flavor ID is known in advance: the template sets it, or Anneal derives it from the resource
+//! instance. If the create response is lost, the flavor can therefore be looked up by ID.
 
 use std::collections::BTreeSet;
 

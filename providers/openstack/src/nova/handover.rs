@@ -16,9 +16,9 @@ use crate::object::compare::if_resolved;
 use crate::object::tag::TagLocation;
 use crate::object::{Call, ResourceType};
 
-/// Runs `step` on a server that is being replaced. For example, a step releases the ports that the
-/// new server needs, or reattaches them after a failed replacement. Does nothing if the old server
-/// no longer exists.
+/// Performs the old server's part in a replacement. Depending on `step`, releases the ports that
+/// the new server needs, reattaches them after a failure, or protects volumes from deletion. Does
+/// nothing if the old server no longer exists.
 pub(super) async fn step(
     call: &Call<'_>,
     old: &Predecessor<'_>,
@@ -43,8 +43,8 @@ async fn release(
     server: &Value,
     successor: &Values,
 ) -> Result<(), Failure> {
-    // A server that never booted holds no data, and Nova cannot detach ports from a server in
-    // `ERROR`, so delete the server instead.
+    // Nova cannot detach ports from a server in `ERROR`. If the server never booted, it holds no
+    // data, so free its ports by deleting it.
     if !old.kept.whole
         && server["status"] == "ERROR"
         && TagLocation::Metadata.is_on(call.ctx, server)
@@ -69,9 +69,11 @@ async fn release(
     detach(call, old.id, &held, &implicit).await
 }
 
-/// Fails if the replacement server, whose properties are `successor`, needs a volume that is still
-/// attached to the old server. Volumes are never moved: Nova cannot detach a boot volume, and Heat
-/// does not move other volumes either.
+/// Fails if the new server, whose properties are `successor`, needs a volume that is still attached
+/// to the old server.
+///
+/// Anneal does not move volumes between servers. For a boot volume, Nova does not allow it. For
+/// other volumes, this matches Heat's behavior.
 async fn refuse_attached_volumes(
     call: &Call<'_>,
     old: &Predecessor<'_>,
@@ -102,8 +104,9 @@ async fn refuse_attached_volumes(
 /// After a failed replacement, gives the old server back the ports and addresses that [`release`]
 /// may have taken away.
 ///
-/// Interfaces are only attached, never detached. A name in the old properties may now refer to
-/// another object, so a valid interface could look undeclared.
+/// Never detaches an interface, even if it matches nothing in the old properties. For example, a
+/// network name in those properties may resolve to a different network by now, while the interface
+/// is still correct.
 async fn restore(call: &Call<'_>, old: &Predecessor<'_>) -> Result<(), Failure> {
     let selectors = selectors(call, old.properties).await?;
     let matched = async || {

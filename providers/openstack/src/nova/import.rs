@@ -87,10 +87,10 @@ pub(super) async fn compare(
     })
 }
 
-/// When a server is imported, takes over the ports that Anneal created for it, by writing this
-/// instance's ownership tag to them.
+/// Writes this instance's ownership tag to the ports that Anneal originally created for an imported
+/// server.
 ///
-/// These ports are recognized by having the same tag as the server. Call this function before
+/// Those ports are recognized by having the same tag as the server, so call this function before
 /// changing the server's tag.
 pub(super) async fn tag_ports(call: &Call<'_>, server: &Value) -> Result<(), Failure> {
     let previous = TagLocation::Metadata.instance_on(server);
@@ -159,8 +159,8 @@ pub(super) async fn imported_ports(
     Ok(ports)
 }
 
-/// Deletes the imported implicit ports of a deleted server, skipping ports that another device now
-/// uses.
+/// Deletes the ports that were imported together with a server, after that server has been deleted.
+/// Skips ports that another device now uses.
 pub(super) async fn delete_ports(call: &Call<'_>, record: &ObjectRecord) -> Result<(), Failure> {
     for port in imported_ports(call, record).await? {
         if port["device_id"] == "" {

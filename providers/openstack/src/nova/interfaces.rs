@@ -269,9 +269,9 @@ pub(super) async fn detach(
 
 /// Waits until the detached interfaces in `gone` disappear from the server's `addresses`.
 ///
-/// Nova updates `addresses` only after unbinding the ports. If Anneal stored the outdated value,
-/// the update would later look like drift. A timeout is not an error, because the interfaces are
-/// already detached.
+/// Nova updates `addresses` only after unbinding the ports. If Anneal stored the outdated
+/// addresses, their later removal would look like drift. A timeout is not an error, because the
+/// interfaces are already detached.
 async fn wait_until_unlisted(call: &Call<'_>, server: &str, gone: &[Value]) -> Result<(), Failure> {
     let is_gone = |mac: &str| gone.iter().any(|interface| interface["mac_addr"] == mac);
     let since = Instant::now();
@@ -348,8 +348,8 @@ async fn has_port_security(call: &Call<'_>, network: &Value) -> Result<bool, Fai
 }
 
 /// Returns the MAC addresses of the interfaces that the template declares, to be stored in the
-/// server's `ObjectRecord`. If no list was recorded yet, as for a new server, all interfaces count
-/// as declared.
+/// server's `ObjectRecord`. If neither `server` nor `before` records these addresses, as for a new
+/// server, returns those of all interfaces.
 pub(super) fn declared_macs(server: &Value, before: Option<&ObjectRecord>) -> Value {
     let known = before.map(|record| &record.own["interfaces"]);
     if let Some(known @ Value::Array(_)) = server.get(DECLARED).or(known) {

@@ -1,8 +1,9 @@
-//! Updates a server's implicit ports in place when their entries in `networks` change.
+//! Updates ports in place when a server's `networks` property changes. Applies to implicit ports,
+//! which are created for the server instead of being declared as resources.
 //!
-//! `networks.rs` finds an implicit port by a name that is derived from its whole entry. This module
-//! runs first: it applies the new `port_extra_properties` to the existing port and renames it, so the
-//! port keeps its id and addresses.
+//! `networks.rs` looks up such a port by a name that is derived from its entry in `networks`, so
+//! editing the entry changes the expected name. This module runs first. It applies the new
+//! `port_extra_properties` and renames the port, so the port keeps its id and addresses.
 
 use anneal_provider::{Failure, Values};
 use serde_json::{Value, json};
@@ -99,8 +100,8 @@ impl Previous<'_> {
     }
 }
 
-/// Updates the server's own ports in place to match their changed entries in the `networks`
-/// property. A port that cannot be reused is detached if another entry needs its IP or MAC address.
+/// Applies changes in the `networks` property to the ports that were created for the server. A port
+/// that cannot be reused is detached if another entry of `networks` needs its IP or MAC address.
 pub(super) async fn update(
     call: &Call<'_>,
     server: &str,
@@ -123,7 +124,7 @@ pub(super) async fn update(
         |it: &Value| previous.port(it).is_some() || previous.is_created_by_nova(it, &explicit);
 
     let mut matching = Matching::new(&selectors, attached);
-    // First, pair each unchanged entry of `networks` with the interface that the entry already has.
+    // First, find the existing interface for each unchanged entry of `networks`.
     matching.assign(|index, it| match &names[index] {
         Some(name) => previous.is_named(it, Some(name)),
         None if !selectors[index].port.is_null() => true,

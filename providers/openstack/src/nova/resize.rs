@@ -25,7 +25,8 @@ fn policy<'a>(properties: &'a Values, name: &str) -> &'a str {
         .unwrap_or_default()
 }
 
-/// Returns `changed` without `flavor` and `image` if the server already has the declared values.
+/// Returns the properties in `changed` that need an update. Omits `flavor` or `image` if the server
+/// already has the value from the template.
 pub(super) async fn effective_changes(
     call: &Call<'_>,
     server: &Value,

@@ -93,7 +93,7 @@ impl Selector {
 /// Pairs `networks` entries with interfaces, over several calls to `assign`.
 pub(super) struct Matching<'a> {
     selectors: &'a [Selector],
-    /// The interface matched to each selector, by index.
+    /// `assigned[i]` is the interface matched to `selectors[i]`, if any.
     pub(super) assigned: Vec<Option<Value>>,
     /// The interfaces that have not been matched yet.
     pub(super) unassigned: Vec<Value>,
@@ -108,9 +108,9 @@ impl<'a> Matching<'a> {
         }
     }
 
-    /// Pairs each unpaired entry of `networks` with the first unpaired interface that fits the
-    /// entry and passes `accepts(entry index, interface)`. Specific entries, such as those with a
-    /// fixed IP, choose first.
+    /// Matches each remaining entry of `networks` to the first free interface that fits the entry
+    /// and passes `accepts(entry index, interface)`. More specific entries, such as those with a
+    /// fixed IP, are matched first.
     pub(super) fn assign(&mut self, accepts: impl Fn(usize, &Value) -> bool) {
         let mut order: Vec<usize> = (0..self.selectors.len()).collect();
         order.sort_by_key(|index| {

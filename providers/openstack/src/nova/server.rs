@@ -167,8 +167,8 @@ impl ResourceType for Server {
         request.version = networks.version;
         let created = call.send(request).await;
         // If Nova definitely rejected the request, delete the ports that were created for the
-        // server. If the outcome is unknown, the server may exist and use them. The later search
-        // for the server then takes care of the ports.
+        // server. If the outcome is unknown, keep them, because the server may exist. Any cleanup
+        // then happens after Anneal has checked whether it does.
         let is_refused = |failure: &Failure| failure.verdict == FailureEffect::NothingDone;
         if created.as_ref().is_err_and(is_refused) {
             networks::abandon(call, networks).await;
@@ -176,7 +176,8 @@ impl ResourceType for Server {
         let created = created?;
         let server = created["server"]["id"].as_str().unwrap_or_default();
         // Nova's create response contains little more than the ID, so build a minimal server object
-        // here. Include the list of existing volumes to protect if the build fails.
+        // here. `type_data` lists the pre-existing volumes, which must not be deleted with the
+        // server if the build fails.
         let type_data = termination::record(properties);
         Ok(json!({ "id": server, "status": "BUILD", TYPE_DATA: type_data }))
     }

@@ -1,8 +1,9 @@
-//! Keeps Nova from deleting an existing volume together with its server.
-//!
-//! Nova acts on the `delete_on_termination` flag of the attachment, which may differ from the
-//! template's, and also deletes the volumes of a server that failed to boot. Volumes that Nova
+//! Keeps Nova from deleting a pre-existing volume together with its server. Volumes that Nova
 //! created for the server are not protected.
+//!
+//! Nova deletes a volume if its attachment has the `delete_on_termination` flag. That is a risk in
+//! two cases: the flag may differ from the template, and Nova acts on the flag even if the server
+//! failed to boot.
 
 use anneal_provider::value::as_boolean;
 use anneal_provider::{Failure, Values};
@@ -47,16 +48,16 @@ pub(super) fn declared(properties: &Values) -> Vec<DeclaredVolume> {
     disks(properties).filter_map(volume).collect()
 }
 
-/// Builds [`ObjectRecord::own`] for a server that is being created, with the list of its
-/// pre-existing volumes. If the create fails, the engine stores no properties, so the delete relies
-/// on this list to protect the volumes.
+/// Returns the initial [`ObjectRecord::own`] of a server, which lists its pre-existing volumes. If
+/// the create fails, the engine stores no properties. This list then tells the cleanup which
+/// volumes must not be deleted with the server.
 pub(super) fn record(properties: &Values) -> Value {
     json!({ KEY: declared(properties) })
 }
 
-/// Returns the pre-existing volumes that must survive the server's deletion. If the server's
-/// creation failed, all of them are protected. Otherwise, volumes declared with
-/// `delete_on_termination` are excluded.
+/// Returns the pre-existing volumes that must survive the server's deletion. Normally, these are
+/// the volumes declared without `delete_on_termination`. If the server's creation failed, all
+/// pre-existing volumes must survive.
 pub(super) fn protected(record: &ObjectRecord) -> Vec<DeclaredVolume> {
     let mut volumes = record.previous.as_ref().map(declared).unwrap_or_default();
     if record.whole {

@@ -1,8 +1,10 @@
 //! Encodes a server's user data in Heat's three formats.
 //!
-//! `HEAT_CFNTOOLS` and `SOFTWARE_CONFIG` wrap the declared data in a MIME message for cloud-init,
-//! without Heat's own tools. `SOFTWARE_CONFIG` adds a part that configures the server's
-//! [agent](super::agent). An Ignition document stays JSON, and gets the agent's files instead.
+//! `RAW` leaves the data unchanged. `HEAT_CFNTOOLS` and `SOFTWARE_CONFIG` wrap the data in a MIME
+//! message for cloud-init. Unlike Heat, Anneal does not bundle Heat's helper tools in that message.
+//!
+//! `SOFTWARE_CONFIG` also adds the configuration of the server's [agent](super::agent), as a MIME
+//! part. An Ignition document is not wrapped, so the agent's files are added to its JSON.
 
 use anneal_provider::mime::{Part, message, raw_parts};
 use anneal_provider::value::as_text;
@@ -16,7 +18,8 @@ use super::agent::AgentPart;
 /// Nova's size limit for base64-encoded user data.
 const MAX_BYTES: usize = 65_535;
 
-/// Returns the base64-encoded user data, including the agent's part, or `None` if both are absent.
+/// Combines the `user_data` property with the deployment agent's configuration, and encodes the
+/// result as base64. Returns `None` if the server has neither.
 pub(super) fn encoded(
     properties: &Values,
     agent: Option<AgentPart>,

@@ -80,7 +80,8 @@ pub(crate) async fn by_fields<T: ResourceType + ?Sized>(
     }))
 }
 
-/// Compares the projects that may use a private flavor or volume type.
+/// Compares the projects listed in the property `name` with the projects that currently have access
+/// to a private flavor or volume type.
 pub(crate) async fn by_access(
     access: &AccessApi,
     call: &Call<'_>,

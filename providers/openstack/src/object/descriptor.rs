@@ -31,8 +31,8 @@ pub(crate) struct TypeDescriptor {
 }
 
 impl TypeDescriptor {
-    /// Creates a descriptor for objects without a status, whose fields have the names of the
-    /// properties and attributes.
+    /// Creates a descriptor for a simple type. Its objects have no status, and each property or
+    /// attribute maps to the API field of the same name.
     pub(crate) const fn plain(
         type_name: &'static str,
         collection: Collection,
@@ -144,7 +144,8 @@ pub(crate) fn is_wanted(wanted: PropertyFilter<'_>, name: &str) -> bool {
     wanted.is_none_or(|wanted| wanted.contains(name))
 }
 
-/// Converts the selected properties to request fields.
+/// Converts the properties named in `wanted` to request fields. Converts all properties if `wanted`
+/// is `None`.
 pub(crate) async fn fields(
     call: &Call<'_>,
     descriptor: &TypeDescriptor,

@@ -14,12 +14,13 @@ pub(crate) const PROPERTY: &str = "restore";
 
 /// Maximum number of completed snapshot restores that an `ObjectRecord` remembers.
 ///
-/// Rolling a stack back can bring back an old restore request, which must not run again. A stack
-/// keeps only a limited number of revisions, so this list can be limited too.
+/// Rolling back to an earlier revision can set the `restore` property to an old value, and that
+/// restore must not run again. A stack keeps only a limited number of revisions, so this list can
+/// be limited too.
 const MAX_REMEMBERED: usize = 32;
 
-/// Returns the schema of the `restore` property. `copy` is the word that the descriptions use for
-/// the source of the data, such as "backup" or "image".
+/// Returns the schema of the `restore` property. `copy` is a noun for the help text, such as
+/// "backup" or "image".
 pub(crate) fn schema(copy: &str) -> PropertySchema {
     let key = |name, text: &str| PropertySchema::new(name, &[Kind::String], text).required();
     let description = format!(
@@ -52,8 +53,8 @@ pub(crate) fn pending<'a>(
     (!is_performed).then_some(request)
 }
 
-/// Returns the new value of [`ObjectRecord::restores`] after `properties` were applied: the earlier
-/// restore requests, plus any new request in `properties`.
+/// Returns the updated [`ObjectRecord::restores`], the IDs of the restores that have run. Appends
+/// the request ID from the `restore` property if that ID is new.
 pub(crate) fn performed(properties: &Values, before: Option<&ObjectRecord>) -> Vec<String> {
     let mut requests = before.map(|it| it.restores.clone()).unwrap_or_default();
     requests.extend(pending(properties, before).map(str::to_owned));

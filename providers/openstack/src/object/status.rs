@@ -32,9 +32,11 @@ pub(crate) struct Status {
 /// failed.
 const DELETE_ERROR_GRACE_PERIOD: Duration = Duration::from_secs(30);
 
-/// While a server is building or being deleted, Anneal polls a cheap list of the servers in that
-/// state (see [`Transition`]). A cloud that ignores the list's filter would include the server
-/// forever. The server itself is therefore read at least this often.
+/// Maximum time between direct reads of a server that is building or being deleted.
+///
+/// Between reads, Anneal polls a cheaper list of the servers in that state (see [`Transition`]). If
+/// a cloud ignores the filter, the server never leaves that list, so only a direct read can end the
+/// wait.
 const MAX_TIME_WITHOUT_READ: Duration = Duration::from_secs(30);
 
 /// The provisioning stage of an object.

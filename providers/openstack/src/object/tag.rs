@@ -20,13 +20,12 @@ pub(crate) enum TagLocation {
     Description,
     /// The tag is a metadata entry with the key [`KEY`].
     Metadata,
-    /// The object is created under a generated name that serves as the tag, and is then renamed to
-    /// its declared name, if any.
+    /// The object is created under a generated name that identifies its owner. The object is then
+    /// renamed if the template specifies a name.
     Name,
     /// No tag is needed, because these fields identify the object uniquely.
     UniqueFields(&'static [&'static str]),
-    /// Objects of this type have no ownership tag. The type implements `ResourceType::find` itself
-    /// to locate its object.
+    /// The object has no ownership tag, so `ResourceType::find` must be overridden to locate it.
     None,
 }
 
@@ -118,7 +117,7 @@ impl TagLocation {
         }
     }
 
-    /// Returns whether the object carries the tag of the calling instance.
+    /// Returns whether the object's ownership tag names the resource instance in `ctx`.
     pub(crate) fn is_on(self, ctx: &CallContext, object: &Value) -> bool {
         match self {
             Self::Description => self.instance_on(object) == Some(&*ctx.instance_id),
@@ -219,8 +218,9 @@ pub(crate) fn require_properties(properties: Option<&Values>) -> Result<&Values,
 ///
 /// # Errors
 ///
-/// Some types mark ownership only with a temporary generated name. For those, fails if an object
-/// already has the name from the template, because its owner cannot be determined.
+/// With `TagLocation::Name`, an object is recognizable only until it gets the name from the
+/// template. Fails if the only match already has that name, because the object could belong to
+/// anyone.
 pub(crate) async fn find_owned<T: ResourceType + ?Sized>(
     kind: &T,
     call: &Call<'_>,

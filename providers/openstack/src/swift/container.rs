@@ -61,7 +61,8 @@ fn meta_headers(properties: &Values, property: &str) -> Vec<(String, String)> {
     headers.collect()
 }
 
-/// Returns the values that `container` has for these keys of a metadata property.
+/// Returns the container's current metadata values for `keys`. `property` selects the kind of
+/// metadata: container or account.
 fn found_entries(container: &Value, property: &str, keys: BTreeSet<String>) -> Value {
     let value = |key: &str| {
         let name = header_name(property, key);
@@ -143,8 +144,9 @@ impl ResourceType for Container {
             headers.push((acl.to_owned(), value.unwrap_or_default()));
         }
         if changed.contains(CONTAINER_META) {
-            // Add a removal (an empty header) for every previous key, then add the declared
-            // headers. For a key that is still declared, the later header overrides the removal.
+            // Swift removes a metadata key if its header is empty. Add an empty header for every
+            // old key, followed by the template's headers. For a key that is in both lists, the
+            // later header wins.
             let previous = string_set(before.map(|before| &before.own[CONTAINER_META]));
             let removal = |key: &String| (header_name(CONTAINER_META, key), String::new());
             headers.extend(previous.iter().map(removal));

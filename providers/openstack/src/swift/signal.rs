@@ -69,14 +69,14 @@ impl SignalReader {
         Ok(Self { location, bodies })
     }
 
-    /// Lists the uploads to the handle, oldest first.
+    /// Lists the signals that were uploaded to the signal handle's Swift object, oldest first.
     async fn uploads(&self, call: &Call<'_>) -> Result<Vec<Value>, Failure> {
         let object = &self.location.object;
         let entries = super::list(call, &super::segment(&self.location.container)?).await?;
         let current = entries.iter().find(|it| it["name"] == *object).cloned();
-        // Before Swift overwrites an object, it saves a copy as a version. A listing taken at that
-        // moment shows the latest upload twice. A version's name ends with its upload time, so skip
-        // the version with the same time as the current object.
+        // Swift archives an object just before overwriting it, so a listing may briefly show both
+        // the object and its archived copy. Skip that duplicate. The copy's name ends with the same
+        // upload time as the current object.
         let uploaded_at = current.as_ref().and_then(|current| {
             let time = humantime::parse_rfc3339_weak(current["last_modified"].as_str()?).ok()?;
             Some(time.duration_since(UNIX_EPOCH).ok()?.as_secs_f64())

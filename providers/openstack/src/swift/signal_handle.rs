@@ -43,8 +43,8 @@ fn attributes(endpoint: &str) -> Values {
     Values::from_iter(pairs)
 }
 
-/// Computes the signed URL to which signals are uploaded, and adds the URL to the JSON of the
-/// handle's container. Does nothing if the container has no temporary URL key.
+/// Computes the signed URL for uploading signals, and stores the URL in `container`. Does nothing
+/// if the container has no key for signing temporary URLs.
 fn with_endpoint(call: &Call<'_>, mut container: Value) -> Result<Value, Failure> {
     if let Some(key) = container[PRIVATE_HEADERS][KEY_HEADER].as_str() {
         let name = id(&container)?;

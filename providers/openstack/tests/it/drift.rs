@@ -119,8 +119,9 @@ async fn externally_attached_interface_is_reported_but_not_detached() {
     let mut more = server();
     more["networks"] = json!([{ "network": "private" }, { "port": port.physical_id }]);
     done(cloud.update("other", SERVER, &other, &more).await);
-    // The import as `other` replaced the ownership tag, which a real manual change would not do.
-    // Import again to restore the tag.
+    // The steps above imitate a manual change by importing the server into a second resource,
+    // `other`. As a side effect, that changed the ownership tag. Import the server back to restore
+    // the tag.
     import_as(&cloud, "server", SERVER, &made.physical_id).await;
     let server_of_port = async || {
         let read = found(cloud.read("port", PORT, &port).await);

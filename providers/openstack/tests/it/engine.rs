@@ -1,5 +1,5 @@
-//! A simulated engine with its own sessions and an editable configuration. Its calls return errors,
-//! so that tests can assert on them.
+//! A simulated engine with its own sessions and an editable configuration. Provider failures are
+//! returned as `Err` instead of causing a panic, so that tests can assert on them.
 
 use std::sync::Arc;
 
@@ -164,8 +164,8 @@ impl<'a> Engine<'a> {
         self.provider.apply(&context, request).await
     }
 
-    /// Calls the provider's `hand_over` as if `resource` were being replaced, for example to make a
-    /// server release its ports.
+    /// Simulates a step in the replacement of `resource`, such as making a server release its
+    /// ports.
     pub(crate) async fn hand_over(
         &self,
         resource: &Resource,

@@ -1,8 +1,8 @@
-//! A reverse proxy in front of the fake cloud. The proxy records its traffic, and also plays an
+//! A reverse proxy in front of the fake cloud. The proxy records its traffic, and also mocks an
 //! OpenID Connect provider and Keystone's federation endpoint.
 //!
-//! Paths under `/moved` redirect to the rest of the path. Tokens that are issued under `/expiring`
-//! report that they are about to expire.
+//! Two path prefixes are special. `/moved/PATH` redirects to `/PATH`. A login through `/expiring`
+//! returns a token that is about to expire.
 
 use std::sync::{Arc, Mutex};
 
@@ -59,7 +59,7 @@ impl Front {
         front
     }
 
-    /// Returns the exchanges since the previous call.
+    /// Returns the requests and responses recorded since the previous call.
     pub(crate) fn take_exchanges(&self) -> Vec<Exchange> {
         std::mem::take(&mut self.exchanges.lock().expect("lock poisoned"))
     }

@@ -130,9 +130,9 @@ async fn detached_address_is_not_recorded_while_nova_still_lists_it() {
     let mut server = Resource::create(&cloud, "server", SERVER, declared).await;
     let stale = json!({ "server": server.made.attributes["show"] });
     let read = Fault::on("compute", "GET", &format!("/servers/{}$", server.id()));
-    // Make Nova return the server's old addresses for the next four reads. An update reads the
-    // server three times unless it waits for the addresses to change, so this test fails without
-    // that wait.
+    // Make Nova return the server's old addresses for the next four reads. An update that did not
+    // wait for the addresses to change would make only three reads, and so would record the old
+    // addresses.
     cloud.fault(read.responds(200, stale).times(4));
     server.declared["networks"] = json!([{ "allocate_network": "none" }]);
     server.update().await;

@@ -34,8 +34,9 @@ async fn colleague_neither_regenerates_nor_deletes_a_key_pair() {
             assert!(failure.message.contains("belongs to user"), "{failure}");
         }
     };
-    // Bob is not an admin, so the fake cloud ignores the `user_id` in his requests and searches
-    // only his own key pairs. The owner's pair must not be mistaken for deleted.
+    // Bob is not an admin, so the fake cloud searches only his own key pairs, whatever `user_id` he
+    // sends. The provider must not conclude from "not found" that the other user's key pair was
+    // deleted.
     assert_untouched().await;
     let properties = json!({ "name": "key", "public_key": PUBLIC_KEY });
     let bobs_own = bob.create("own", KEY_PAIR, properties).await;

@@ -1,4 +1,5 @@
-//! Tests that the load on the cloud depends on the size of the stack, and not of the project.
+//! Tests that the load on the cloud grows only with the size of the stack, regardless of how many
+//! other objects the project has.
 
 use std::time::Duration;
 
@@ -114,15 +115,15 @@ async fn waiting_and_refreshing_cost_in_proportion_to_the_stack() {
             assert!(is_awaited, "{object}");
         }
 
-        // Reading 12 recently created objects takes a single list request, limited to the newest 24
-        // objects.
+        // Reads are batched into a request that lists the newest objects, two for each read.
+        // Reading 12 new objects therefore costs 1 request that returns 24 objects.
         let new = create_many(&engine, "new", kind, 12).await;
         front.take_exchanges();
         read_all(&engine, &new).await;
         assert_eq!(cost(&front, collection), (1, 24), "{collection}");
 
-        // The batched list request returns only the newest 24 objects, which include none of the 12
-        // old objects. Expect that request plus 12 individual reads.
+        // The 12 old objects are not among the newest 24, so the list request misses them and each
+        // is read individually. The cost is 1 + 12 requests and 24 + 12 objects.
         read_all(&engine, &old).await;
         assert_eq!(cost(&front, collection), (13, 36), "{collection}");
     }
@@ -226,8 +227,8 @@ async fn probe_after_a_lost_create_does_not_list_the_project() {
         let found = engine.find("never-created", type_name, &properties).await;
         assert_eq!(found, Ok(None));
         // Searching for an object that was never created should cost one request, which returns no
-        // objects. Floating IPs are exempt. Their filter uses the resource's name, which can
-        // change, so an empty result is followed by a full listing.
+        // objects. Floating IPs cost more. They are searched by resource name, and the resource may
+        // have been renamed, so a miss falls back to listing all floating IPs.
         let cost = cost(&front, collection);
         assert!(
             cost == (1, 0) || collection == "floatingips",

@@ -114,9 +114,10 @@ async fn wrong_project_is_refused_even_if_other_settings_changed() {
         return;
     };
     let volume = engine.create("data", VOLUME, json!({ "size": 1 })).await;
-    // Log in to the wrong project. Then edit the stored digests of the configuration, so that the
-    // project setting appears unchanged and only the region setting differs. The provider must
-    // still notice the wrong project.
+    // Simulate credentials that lead to the wrong project, while the user has edited only the
+    // region setting. To do so, log in to another project, and make the stored configuration
+    // digests match that login except for the region. The provider must refuse instead of treating
+    // this as an intended move.
     let other = engine.as_user("admin", "admin");
     let mut asked = other.config["auth"]
         .as_object()
@@ -178,9 +179,9 @@ async fn adding_or_removing_an_endpoint_override_changes_nothing() {
         let url = format!("{}/volume/v3/%(project_id)s", front.url);
         config["volumev3_endpoint_override"] = url.into();
         config["interface"] = "internalURL".into();
-        // The provider plans a replacement only if the location differs and a setting such as
-        // `auth_url` has changed. Change `auth_url` too, so that the test fails if the endpoint
-        // override is mistaken for a new location.
+        // Change `auth_url` too, so that the configuration looks like an intended move. If the
+        // provider mistook the overridden endpoint for a new location, it would then plan a
+        // replacement and fail the test.
         config["auth"]["auth_url"] = format!("{}/identity", front.url).into();
     });
     let volume = direct.create("data", VOLUME, json!({ "size": 1 })).await;

@@ -23,8 +23,8 @@ async fn update_out_of_band(
 ) {
     let known = ObjectState {
         physical_id: made.physical_id.clone(),
-        // The attributes include the object's ownership tag. Without that tag, the provider would
-        // refuse to update another instance's object.
+        // This helper updates the object as a different instance. The provider allows that only if
+        // the stored attributes have the object's current ownership tag, so copy them.
         attributes: made.attributes.clone(),
         ..ObjectState::default()
     };

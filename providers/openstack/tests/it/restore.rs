@@ -6,7 +6,8 @@ use serde_json::{Value, json};
 
 use crate::support::{Cloud, Resource, writes_during};
 
-/// Declares `restore`, or removes the property if `request` is null. Returns the update's writes.
+/// Sets the `restore` property to `request`, or removes the property if `request` is null. Then
+/// updates the resource, and returns the write requests that were sent to the cloud.
 async fn declare(resource: &mut Resource<'_>, cloud: &Cloud, request: &Value) -> Vec<String> {
     let declared = resource.declared.as_object_mut().expect("a map");
     match request {
@@ -18,16 +19,16 @@ async fn declare(resource: &mut Resource<'_>, cloud: &Cloud, request: &Value) ->
     writes_during(cloud, resource.update()).await
 }
 
-/// Checks that each new request ID in the `restore` property restores the backup or image `copy`
-/// exactly once, and that later updates do not repeat the restore.
+/// Checks that a restore runs exactly once for each new request ID in the `restore` property.
+/// `copy` is the ID of the backup or image to restore.
 async fn check_restores(resource: &mut Resource<'_>, cloud: &Cloud, copy: &str) {
     let [first, second] = ["1", "2"].map(|request| json!({ "from": copy, "request": request }));
     for request in [&first, &second] {
         let writes = declare(resource, cloud, request).await;
         let restores = writes.iter().filter(|write| write.contains(copy));
         assert_eq!(restores.count(), 1, "{writes:?}");
-        // A restore must run only once. Removing the `restore` property (null), or setting it to a
-        // request that has already run, must send no write to the cloud.
+        // Later updates must not write to the cloud, whether they remove the `restore` property
+        // (null) or repeat an earlier request ID.
         for later in [&Value::Null, request, &first, &Value::Null] {
             assert_eq!(declare(resource, cloud, later).await, [""; 0], "{later}");
         }

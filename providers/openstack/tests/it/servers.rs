@@ -114,7 +114,8 @@ async fn soft_deleted_server_is_absent_and_force_deleted() {
     let declared = server(&json!([{ "network": net }]));
     let made = cloud.create("server", SERVER, &declared).await;
 
-    // Reject the force-delete, to leave the server soft-deleted as an external deletion would.
+    // Simulate a user deleting the server outside Anneal, which leaves the server soft-deleted.
+    // Anneal follows its own delete with a force-delete, so make that second request fail.
     fake.fault(Fault::on("compute", "POST", "/action$").refused(403));
     let deletion = ApplyRequest::Delete {
         type_name: SERVER,

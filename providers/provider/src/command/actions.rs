@@ -147,9 +147,8 @@ impl CommandProvider {
         let changed = self
             .run_update(ctx, program, &spec, id.clone(), printed)
             .await;
-        // The existing object is adopted only if `update` succeeds. After a failure, do not report
-        // `LeftBehind`, because the engine would then delete an object that this instance does not
-        // own.
+        // If `update` fails, the object has not been adopted. `LeftBehind` would tell the engine to
+        // delete the object as a partial create, so report that nothing was done instead.
         let changed = changed.map_err(|failure| match failure.verdict {
             FailureEffect::LeftBehind(_) => Failure::nothing_done(failure.class, failure.message),
             _ => failure,
@@ -197,9 +196,9 @@ impl CommandProvider {
                 failure
             }
             Err(reason) => {
-                // The failed create may or may not have left an object. If no object existed
-                // beforehand (`ours`), keep the record of this attempt. The record proves ownership
-                // if a later `read` finds an object.
+                // The failed create may or may not have left an object. `ours` means that no object
+                // existed beforehand. Only then is the record of this attempt worth keeping,
+                // because it proves ownership if a later `read` finds an object.
                 if !ours {
                     RECORDS.remove(ctx);
                 }
@@ -237,9 +236,9 @@ impl CommandProvider {
         }
         let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();
         let before = prior.attributes.cloned().unwrap_or_default();
-        // Skip the `update` command if none of the changed properties affects the object. Do not
-        // skip if `changed` is empty: the update then repairs drift, or the previous properties are
-        // unknown.
+        // Skip the `update` command if the template changed only properties that do not affect the
+        // object. An empty `changed` is a different case: the object has drifted or its previous
+        // properties are unknown, so the command must run.
         let skip_command = !changed.is_empty() && changed.iter().all(|path| effect(path).is_none());
         let Some(program) = spec.update.as_ref().filter(|_| !skip_command) else {
             return Ok(Applied::Done(spec.to_object(physical_id, before)));
@@ -291,9 +290,9 @@ impl CommandProvider {
                 "cannot delete the object: no `delete` command is stored for this resource",
             ));
         };
-        // After a failed create, Anneal's first release claimed any object that it found, even an
-        // object with another owner. Do not run `delete` for such an object. These instances are
-        // marked as `tainted`, and their stored spec has no `ours` value.
+        // Do not delete an object that may belong to someone else. After a failed create, Anneal's
+        // first release took ownership of whichever object it found. An instance in that situation
+        // is tainted, and its stored spec lacks the `ours` field.
         let not_ours = tainted && !prior.private.is_empty() && spec.ours.is_none();
         let Some(program) = spec.delete.as_ref().filter(|_| !not_ours) else {
             release_ownership(ctx, &spec, prior.physical_id);

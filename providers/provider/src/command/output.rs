@@ -15,8 +15,8 @@ use crate::read_values::digest;
 
 /// The subdirectory of the host directory that contains the logs.
 const DIR: &str = "output";
-/// A command log is deleted once it has not been written to for this long. This cleans up after
-/// instances that were removed without a delete call, which normally removes the log.
+/// A command log is deleted once it has not been written to for this long. A delete call normally
+/// removes the log, but some instances are removed without such a call.
 const LOG_RETENTION: Duration = Duration::from_secs(30 * 24 * 60 * 60);
 
 /// The log destination of a running command.

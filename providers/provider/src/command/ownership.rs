@@ -182,9 +182,9 @@ pub(super) fn determine_ownership(
         // `Some(None)`: the record is from Anneal's first release, which had no `ours` field. Keep
         // that release's behavior, which was to always claim the object.
         Some(None | Some(true)) => ObjectOwnership::Ours,
-        // Anneal saves a record on the host before running `create`, and the interrupted call ran
-        // on this host. No record exists, so `create` never started and the object has another
-        // origin.
+        // The interrupted call ran on this host, and would have saved a record before running
+        // `create`. No record exists, so `create` never started and cannot have produced this
+        // object.
         None if ctx.host_bound => ObjectOwnership::Foreign,
         // The object's origin is uncertain. Treat the object as ours anyway if the resource has no
         // `delete` command, because Anneal can then never delete it.
@@ -205,13 +205,13 @@ pub(super) fn record_absence(ctx: &CallContext) -> Result<(), Failure> {
     Ok(())
 }
 
-/// A record on this host of the object that a resource most recently owned. Lets a new instance of
-/// the resource recognize that object. Each combination of resource and `read` command has its own
-/// record.
+/// Identifies the object that a resource most recently owned, so that a new instance of the
+/// resource can recognize the object. Stored on this host, once for each combination of resource
+/// and `read` command.
 #[derive(Debug, PartialEq, Serialize, Deserialize)]
 struct LastObject {
-    /// The id of the object that the resource owns. `None` if the instance was removed but its
-    /// object still exists, because the resource has no `delete` command.
+    /// The id of the object that the resource owns. `None` marks an object that no longer has an
+    /// owner, which happens when a resource without a `delete` command is removed.
     physical_id: Option<String>,
 }
 
@@ -238,8 +238,8 @@ fn last_object(ctx: &CallContext, spec: &CommandSpec) -> Result<Option<LastObjec
 pub(super) fn record_owner(ctx: &CallContext, spec: &CommandSpec, physical_id: &str) {
     if spec.effective_read().is_some() {
         let physical_id = Some(physical_id.to_owned());
-        // Ignore a write error. Without the record, the resource's next instance does not recognize
-        // the object and reports a conflict, whose message explains how to proceed.
+        // A failed write is safe to ignore. At worst, the resource's next instance does not
+        // recognize the object, and reports a conflict that explains how to proceed.
         let _ = RECORDS.save_as(
             ctx,
             &last_object_key(ctx, spec),
@@ -259,17 +259,16 @@ pub(super) fn release_ownership(ctx: &CallContext, spec: &CommandSpec, physical_
     };
     let found = last.and_then(|last| last.physical_id);
     if spec.effective_read().is_none() || (found.is_some() && found.as_deref() != physical_id) {
-        // Leave the `LastObject` record unchanged. Without a usable `read` command, the record is
-        // not maintained. And if the record has another id, it already belongs to the instance that
-        // replaces this instance.
+        // Nothing to release. Either the resource has no usable `read` command and so keeps no
+        // `LastObject` record, or a replacement has already overwritten the record with its own id.
         return;
     }
     let name = last_object_key(ctx, spec);
     if spec.delete.is_some() {
         return RECORDS.remove_as(ctx, &name);
     }
-    // Without a `delete` command, the object outlives this instance. Record that fact, so that the
-    // object can be reused if the resource is created again. If this write fails, that create
-    // reports a conflict with the existing object.
+    // Without a `delete` command, the object outlives this instance. Mark the object as reusable,
+    // in case the resource is created again. If this write fails, a future create reports a
+    // conflict instead of reusing the object.
     let _ = RECORDS.save_as(ctx, &name, &LastObject { physical_id: None });
 }

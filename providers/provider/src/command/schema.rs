@@ -111,10 +111,10 @@ pub(super) fn schema() -> TypeSchema {
     schema.capabilities = Capabilities {
         looks: When::WithProperty("read".to_owned()),
         finds: When::WithProperty("read".to_owned()),
-        // Once Anneal has checked the outcome of an interrupted command, that command can have no
-        // further effect. If the command is running, it holds a lock that the check also needs. If
-        // the command has not started, its guard process sees the expired lease and never starts
-        // it.
+        // An interrupted command can have no effect after Anneal has checked its outcome. A running
+        // command holds the instance lock, so the check cannot begin until the command has exited.
+        // A command that has not started never will, because its guard process sees that the
+        // engine's lease has expired.
         fences: When::Always,
         cancellable: true,
         ..Capabilities::plain()
@@ -122,9 +122,9 @@ pub(super) fn schema() -> TypeSchema {
     schema
 }
 
-/// Returns whether a change to the property `name` updates or replaces the object. Returns `None`
-/// if the new value only needs to be stored. `has_update` says whether the resource has an `update`
-/// command.
+/// Returns how a change to the property `name` is applied: by an in-place update or by a
+/// replacement. Returns `None` if the new value only needs to be stored. `has_update` says whether
+/// the resource has an `update` command.
 pub(super) fn on_change(name: &str, has_update: bool) -> Option<OnChange> {
     match name {
         "create" | "environment" | "working_directory" if has_update => Some(OnChange::InPlace),

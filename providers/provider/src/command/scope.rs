@@ -10,11 +10,12 @@ use crate::identity::{IdScope, IdScopeRequest};
 
 impl CommandSpec {
     pub(super) fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
-        // Two resources can have the same id and still mean different objects. Tell them apart by
-        // their `delete` command, or else by their `read` command if `adopt` is set.
+        // An id has meaning only together with the command that acts on it. For example, `app`
+        // could name a database or a directory. So scope the id by the `delete` command, falling
+        // back to the `read` command if `adopt` is set.
         //
-        // A resource with neither cannot delete or adopt another resource's object, so its id is
-        // never compared.
+        // Without such a command, the resource cannot delete or adopt any object, so its id never
+        // conflicts.
         let adopts_by = self.read.as_ref().filter(|_| self.adopt);
         let Some(program) = self.delete.as_ref().or(adopts_by) else {
             return IdScope::Instance;
@@ -35,9 +36,9 @@ impl CommandSpec {
                 .attributes
                 .filter(|_| uses("ANNEAL_ATTRIBUTES")),
         ]);
-        // The remaining environment variables and the working directory may also affect which
-        // object is deleted, even if the command does not mention them. For example, `psql` reads
-        // `PGHOST`.
+        // `account` holds the inputs that the command does not mention: the other environment
+        // variables and the working directory. They may still affect which object is deleted. For
+        // example, `psql` reads `PGHOST`.
         let account = json!([other, self.working_directory]);
         let (location, account) = (location.to_string(), account.to_string());
         match self.adopt {

@@ -83,9 +83,8 @@ impl CommandSpec {
         })
     }
 
-    /// Carries the object's history over from the spec stored in `prior` to this newly parsed spec.
-    /// The copied fields, such as the Unix user and home directory, cannot be derived from the
-    /// template.
+    /// Copies the fields that do not come from the template, such as the Unix user and home
+    /// directory, from the spec stored in `prior`.
     pub(super) fn succeeding(mut self, prior: Prior<'_>) -> Self {
         if let Some(previous) = from_private::<Self>(prior.private) {
             self.identity = previous.identity;

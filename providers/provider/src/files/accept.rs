@@ -19,8 +19,8 @@ use crate::request::{PropertyDifference, Values};
 /// the stored properties.
 const MAX_CONTENT_BYTES: u64 = 8 << 20;
 
-/// Returns `applied` with the object's current values at the ignored paths. `differences` is the
-/// result of reading the object at `path`.
+/// Updates the ignored properties in `applied` to their current values on disk. `differences` lists
+/// how the file or directory at `path` differs from `applied`.
 pub(super) fn current_properties(
     path: &Path,
     mut applied: Values,

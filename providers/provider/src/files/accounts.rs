@@ -128,9 +128,9 @@ fn resolve_id(list: &str, given: &str) -> io::Result<u32> {
     })
 }
 
-/// Formats the uid or gid `number` in the same style as `like`, the value in the template. Returns
-/// the name from the file `list`, such as `/etc/passwd`, unless `like` is numeric or the id has no
-/// name.
+/// Formats a uid or gid as a name, using the account database at the path `list`, such as
+/// `/etc/passwd`. Returns the number if the id has no name, or if the template's value (`like`) is
+/// a number too.
 fn display_name(list: &str, number: u32, like: &str) -> String {
     let name = entries(&read(list)).find_map(|(name, of)| (of == number).then(|| name.to_owned()));
     name.filter(|_| like.parse::<u32>().is_err())

@@ -1,4 +1,5 @@
-//! Checks that a forced directory deletion would destroy no object of another instance.
+//! Checks that deleting a directory recursively would not destroy files or directories that other
+//! resources manage.
 
 use std::fs::{self, DirEntry};
 use std::io;
@@ -17,9 +18,9 @@ use crate::sandbox::PinnedPath;
 
 /// Checks that the directory `root` can safely be deleted with all its contents.
 ///
-/// Fails if the tree contains a mount point, or a directory that another resource instance owns.
-/// Another instance's file is allowed only if the stack would recreate the file. The failure is
-/// transient, because the other instance may be about to be deleted too.
+/// Fails if the tree contains a mount point, or a file or directory that another resource instance
+/// owns. Files that the stack can recreate are exempt. The failure is transient, because the other
+/// instance may be about to be deleted too.
 pub(super) fn check_deletable(ctx: &CallContext, root: &Path) -> Result<(), Failure> {
     let mut pending = vec![root.to_owned()];
     while let Some(dir) = pending.pop() {

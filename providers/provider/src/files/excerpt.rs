@@ -92,10 +92,12 @@ mod tests {
             "b".repeat(47)
         );
         assert_eq!(TextWindow::whole(&text).excerpt(2000), expected);
-        // A window that starts in the middle of a character yields the same excerpt.
+        // The excerpt is unchanged if only part of the text is loaded, even if that part starts in
+        // the middle of a character.
         let part = TextWindow::from_bytes(&text.as_bytes()[1001..], 1001, text.len()).unwrap();
         assert_eq!(part.excerpt(2000), expected);
-        // If the other text only appends to this text, the excerpt shows the end.
+        // If the first difference is just past the end of the text, the excerpt shows the last
+        // characters.
         assert_eq!(
             TextWindow::whole(&text).excerpt(text.len()),
             format!(

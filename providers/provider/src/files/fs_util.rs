@@ -163,8 +163,8 @@ pub(super) fn expired_error() -> Failure {
     )
 }
 
-/// Returns the failure for a delete that is blocked by a mount. The mounted file system is not ours
-/// and hides the directory beneath.
+/// Returns the failure for deleting a directory that is a mount point. Anneal does not own the
+/// mounted file system, and cannot reach the directory beneath.
 pub(super) fn mount_point_error(path: &Path) -> Failure {
     let message = format!(
         "cannot delete {}: a file system is mounted there; unmount it first",

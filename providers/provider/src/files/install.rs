@@ -22,19 +22,20 @@ use crate::sandbox::PinnedPath;
 
 const RECORDS: InstanceRecords = InstanceRecords { kind: "files" };
 
-/// Saved on the host before a file or directory is created under a temporary name and renamed to
-/// `path`.
+/// A record of an attempt to create a file or directory. The record is saved on the host first. The
+/// object is then created under a temporary name and renamed to `path`.
 ///
-/// If the call is interrupted, `path` locates the object without the template. `fencing_token` is
-/// part of the temporary name, so a leftover can be removed without scanning the directory.
+/// After an interruption, `path` locates the object even if the resource's properties are unknown.
+/// `fencing_token` is part of the temporary name, so a leftover can be removed without scanning the
+/// directory.
 #[derive(Debug, Serialize, Deserialize)]
 struct InstallAttempt {
     path: PathBuf,
     fencing_token: u64,
 }
 
-/// Returns the path at which the calling instance created, or started to create, an object on this
-/// host.
+/// Returns the path at which the resource instance in `ctx` created, or started to create, a file
+/// or directory on this host.
 pub(super) fn recorded_path(ctx: &CallContext) -> Result<Option<PathBuf>, Failure> {
     let attempt = RECORDS.load::<InstallAttempt>(ctx)?;
     Ok(attempt.map(|attempt| attempt.path))

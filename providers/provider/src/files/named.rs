@@ -82,7 +82,8 @@ fn parse_for_plan<T: FsObject>(properties: &Values, previous: Option<&T>) -> Res
     parse_with_resolver(properties, previous, absolute)
 }
 
-/// Parses the desired state during a call, resolving a new relative path with `absolute_for`.
+/// Parses `properties` into the desired state. A relative `path` is resolved with `absolute_for`,
+/// unless `previous` has already resolved the same path.
 fn parse_for_call<T: FsObject>(
     ctx: &CallContext,
     properties: &Values,
@@ -193,8 +194,8 @@ impl<T: FsObject> Provider for NamedProvider<T> {
         let expected = match (intended, prior.properties) {
             (Some(intended), _) => Some(parse_for_call(ctx, intended, applied.as_ref())?),
             // The stored state (`applied`) lacks the file's content, so parse the last applied
-            // properties to get the content. Use the result only if it otherwise equals the stored
-            // state.
+            // properties to get the content. Fall back to the stored state if the two disagree on
+            // any other field.
             (None, Some(properties)) => {
                 let parsed = parse_for_call::<T>(ctx, properties, applied.as_ref()).ok();
                 let parsed = parsed.filter(|parsed| to_private(parsed) == prior.private);
@@ -449,11 +450,11 @@ fn update<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<Applied, Fail
     Ok(Applied::Done(to_object_state(&wanted)))
 }
 
-/// Remembers the inode of `existing` in `wanted` as this instance's object, but only if the
-/// engine's Unix user owns the inode.
+/// Stores the inode identity of `existing` in `wanted`, so that the object can be recognized later.
+/// Does nothing unless the engine's Unix user owns the object.
 ///
-/// Another user could create a file with a copy of the ownership tag, but could not make the
-/// engine's user its owner. The owner check is therefore reliable, even after an interrupted call.
+/// That condition guards against forgery, even after an interrupted call. Another user could copy
+/// the ownership tag to a new file, but could not make the engine's user its owner.
 pub(super) fn record_identity<T: FsObject>(wanted: &mut T, existing: &OpenedObject) {
     if existing.owner_ids.0 == geteuid().as_raw() {
         wanted.placement_mut().object = Some(existing.identity);

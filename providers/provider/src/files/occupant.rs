@@ -1,5 +1,5 @@
-//! Reports which existing file or directory a create would take over if the resource sets
-//! `overwrite` or `adopt`, and which instance owns it.
+//! With `overwrite` or `adopt`, a create can claim an existing file or directory. This module
+//! identifies that object and its current owner.
 
 use super::fs_util::as_id;
 use super::install::recorded_path_of;
@@ -9,12 +9,12 @@ use super::tag::{OwnershipTags, TagOwner};
 use crate::call::CallContext;
 use crate::identity::Occupant;
 
-/// Describes the file or directory that a create at this path would overwrite or adopt, so that the
-/// engine can check for another owner. Returns `None` if the calling instance already owns the
-/// object.
+/// Describes the file or directory that a create would overwrite or adopt, so that the engine can
+/// check whether another instance manages the path.
 ///
-/// Returns `Some` even for a missing or untagged file. Another instance may still manage the path,
-/// and be about to repair a file that was deleted or rewritten by an editor.
+/// Returns `None` only if the instance in `ctx` already owns the object. A missing or untagged file
+/// still needs the check: a user may have deleted or rewritten another instance's file, which that
+/// instance is about to repair.
 pub(super) fn occupant_at(ctx: &CallContext, place: &Placement) -> Option<Occupant> {
     let tagged_by = match OwnershipTags::new(ctx).owner(&place.path, &ctx.instance_id) {
         Ok(TagOwner::Ours) => return None,

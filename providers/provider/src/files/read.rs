@@ -16,7 +16,8 @@ use crate::failure::{Failure, FailureClass};
 use crate::path::PropertyPath;
 use crate::request::{ObjectState, Observed, PropertyDifference};
 
-/// Reads the object of the calling instance. An object with another owner counts as absent.
+/// Reads the file or directory at `path` for the resource instance in `ctx`. An object with another
+/// owner counts as absent.
 pub(super) fn owned<T: FsObject>(
     ctx: &CallContext,
     path: &Path,
@@ -41,7 +42,7 @@ pub(super) fn owned<T: FsObject>(
     compare(path, wanted, &owner, &ctx.instance_id)
 }
 
-/// Reads an object that `external_id` names, regardless of its ownership tag.
+/// Reads the file or directory of a resource with an `external_id`. Ignores the ownership tag.
 pub(super) fn external<T: FsObject>(wanted: T) -> Result<Observed, Failure> {
     let path = wanted.placement().path.clone();
     match inspect_path(&path) {
@@ -67,8 +68,8 @@ fn unreadable(path: &Path, error: &io::Error) -> Failure {
     }
 }
 
-/// Compares the object at `path` with `wanted`. If the ownership tag is missing, the difference
-/// shows `tag` as the expected value.
+/// Compares the object at `path` with `wanted`. `tag` is the expected ownership tag, used only to
+/// report that the tag is missing.
 fn compare<T: FsObject>(
     path: &Path,
     wanted: Option<T>,
@@ -87,8 +88,8 @@ fn compare<T: FsObject>(
     };
     let Some(mut wanted) = wanted.filter(|wanted| wanted.placement().path == path) else {
         // An object exists at this path, but its desired state is unknown, so no comparison is
-        // possible. Report the object with a dummy difference, so that Anneal updates the object
-        // instead of replacing it.
+        // possible. Reporting the object as absent would make Anneal replace it. Report it as
+        // present with a dummy difference, which triggers an update.
         let found = ObjectState {
             physical_id: as_id(path),
             ..ObjectState::default()
@@ -117,8 +118,9 @@ fn compare<T: FsObject>(
     let mut differences: Vec<_> = content_difference.into_iter().collect();
     let octal = |mode: u32| Value::from(format!("{mode:04o}"));
     if *owner == TagOwner::Untagged && !T::RECREATE_ON_CHANGE {
-        // A directory without an ownership tag reaches this point only if a file system is mounted
-        // on it. The mount hides the directory's own mode and tag, so do not compare them.
+        // An untagged directory gets this far only if it is a mount point. The mode and tag that
+        // were read then belong to the mounted file system, not to the managed directory, so skip
+        // comparing them.
         return Ok(Observed::present(made, differences));
     }
     if opened.mode != wanted.placement().mode {

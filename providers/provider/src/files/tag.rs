@@ -29,7 +29,7 @@ const TAG_MAX_BYTES: usize = 1024;
 /// The owner of a file or directory, according to its ownership tag.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum TagOwner {
-    /// The calling instance.
+    /// The object's ownership tag names the resource instance that this call is for.
     Ours,
     /// The object's ownership tag names a different resource instance. Holds that instance's id.
     Other(String),
@@ -104,9 +104,9 @@ impl<'a> OwnershipTags<'a> {
 
     fn write_record(&self, object: &File, path: &Path, instance_id: &str) -> io::Result<()> {
         let metadata = object.metadata()?;
-        // A namespace's Unix user must not claim a file that belongs to another user. Check this
-        // explicitly. The tag goes into a separate file that Anneal writes with its own
-        // permissions, so the kernel would not object.
+        // When running as a namespace's Unix user, refuse to tag another user's file as managed.
+        // File permissions do not prevent that here, because this function stores the ownership tag
+        // in a separate file, using Anneal's own privileges.
         if is_switched() && metadata.uid() != rustix::process::geteuid().as_raw() {
             return Err(Errno::PERM.into());
         }

@@ -32,9 +32,8 @@ const KILL_INTERVAL: Duration = Duration::from_millis(20);
 /// The guard kills the command this long before the call's deadline, so that the report still
 /// reaches the engine in time.
 const REPORT_MARGIN: Duration = Duration::from_secs(1);
-/// Maximum size of the JSON report that the guard sends to the engine. The report holds the
-/// command's last output line, which JSON escaping can make six times as long. Another 64 KiB allow
-/// for the end of stderr.
+/// Maximum size of the JSON report of a command's result. JSON escaping can make the command's last
+/// output line six times as long. The extra 64 KiB leave room for the tail of stderr.
 const REPORT_MAX_BYTES: u64 = 6 * (OUTPUT_MAX_BYTES as u64) + 64 * 1024;
 
 /// A command to run under a guard: a separate process that kills the command if the engine dies or
@@ -96,9 +95,9 @@ pub(crate) async fn run(
         sandbox: Sandbox::current().process()?,
     };
     let mut guard = Command::new(&companion.program);
-    // Give the guard its own process group. If the command runs as a namespace's Unix user, the
-    // guard does that itself by calling `setsid`. That call would fail if the guard already led a
-    // group.
+    // The guard needs its own process group. For a command that runs as a namespace's Unix user,
+    // the guard gets a new group by calling `setsid`. Do not create the group here in that case,
+    // because `setsid` fails for a group leader.
     if request.sandbox.user.is_none() {
         guard.process_group(0);
     }

@@ -29,8 +29,8 @@ use crate::script::hide_script;
 
 /// Interval between lease checks. A command must not outlive its lease by more than a second.
 const POLL_INTERVAL: Duration = Duration::from_millis(100);
-/// Time to wait for the instance lock. The guard of a dead engine releases the lock within about a
-/// second.
+/// Time to wait for the instance lock. If an engine dies, the guard process that it started
+/// releases the lock within about a second.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(5);
 /// Time to wait for the output pipes to close after the process group is killed. Only a process
 /// that left the group can keep the pipes open longer.
@@ -102,8 +102,8 @@ fn spawn_engine_reader(input: BufReader<io::Stdin>, events: Sender<GuardEvent>) 
     });
 }
 
-/// Runs the command and returns the report. Returns `None` if the engine is gone or the report was
-/// already sent.
+/// Runs the command and returns the report to send to the engine. Returns `None` if the engine is
+/// gone, or if this function has sent a report itself because a process could not be killed.
 fn run_guarded(
     request: &GuardRequest,
     events: &Sender<GuardEvent>,
@@ -189,8 +189,8 @@ fn run_guarded(
         send_report(&GuardReport::RunsOn {
             pid: process.as_raw_pid(),
         });
-        // Keep the guard alive, and with it the instance lock, until the unkillable processes exit.
-        // They can have side effects until then.
+        // Hold the instance lock until the unkillable processes exit, because they can still have
+        // side effects.
         wait_for_survivors(group, process);
         return None;
     }
@@ -257,8 +257,8 @@ fn spawn_command(
     Ok((child, (stdout.0, stderr.0)))
 }
 
-/// Takes the instance lock, retrying for up to `LOCK_TIMEOUT` because the guard of a dead engine
-/// needs time to exit.
+/// Takes the instance lock, retrying for up to `LOCK_TIMEOUT`. If an engine has just died, the
+/// guard process that it started may still hold the lock.
 fn take_lock(
     path: &Path,
     inbox: &Receiver<GuardEvent>,
@@ -376,7 +376,8 @@ fn wait_for_stop(
 }
 
 /// Kills the command's process group. With `include_strays`, also kills descendants that left the
-/// group. If the command exited on its own, any daemon that detached from it keeps running.
+/// group. The caller passes `false` if the command exited on its own, so that daemons started by
+/// the command keep running.
 fn kill_all(group: Pid, include_strays: bool) {
     for _ in 0..KILL_ROUNDS {
         // Ignore errors, because the process group may already be empty.

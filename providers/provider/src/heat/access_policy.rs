@@ -41,7 +41,8 @@ impl Default for AccessPolicyProvider {
     }
 }
 
-/// Returns the value of `get_resource`, which is the resource's name in its own template.
+/// Returns the value of `get_resource`: the resource's name without its nesting path, such as
+/// `policy` for `app/policy`.
 fn reference_id(ctx: &CallContext) -> Option<String> {
     ctx.resource.rsplit('/').next().map(str::to_owned)
 }

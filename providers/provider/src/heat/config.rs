@@ -55,9 +55,9 @@ fn group() -> PropertySchema {
 fn schema(name: &str, description: &str, properties: Vec<PropertySchema>) -> TypeSchema {
     let mut schema = TypeSchema::new(name, description);
     schema.properties = properties;
-    // The `config` attribute is rendered from one property, and contains any secrets in that
-    // property. Rendering escapes or encodes the secrets, so Anneal cannot find them by searching.
-    // Declare the source property explicitly instead.
+    // Declare which property the attributes are computed from, so that Anneal knows when they
+    // contain a secret. Searching the attributes for known secrets would not work, because
+    // rendering escapes or encodes them.
     let source = match name {
         CLOUD => "cloud_config",
         PARTS => "parts",

@@ -94,7 +94,7 @@ struct ServerState {
     signal_url: String,
 }
 
-/// Returns an id in the form of a UUID, like the id of any other server.
+/// Generates an id that is formatted as a UUID, to resemble the id of a Nova server.
 fn generated_id(ctx: &CallContext) -> String {
     let hex = digest(ctx.instance_id.as_bytes());
     let (time, middle, node) = (&hex[..8], &hex[8..12], &hex[18..30]);

@@ -227,7 +227,8 @@ impl InternalProvider for DeploymentProvider {
         lifecycle::continue_delete(ctx, request)
     }
 
-    /// Imports the deployment as completed. The agents run no config until the next action.
+    /// Imports the deployment as already completed. Nothing runs on the servers until the
+    /// deployment's next action, such as an update.
     async fn import(
         &self,
         ctx: &CallContext,

@@ -26,8 +26,8 @@ use crate::schema::{AttributeSchema, Kind, OnChange, PropertySchema, TypeSchema}
 
 /// The name of the resource type.
 pub const TYPE: &str = "Anneal::Wait";
-/// Name of a field in the signal that the leader sends to an `Anneal::Wait` resource when its
-/// deadline passes. The field holds that wall-clock deadline, as returned by [`deadline_ms`].
+/// When an `Anneal::Wait` reaches its deadline, the leader sends it a signal. This field of the
+/// signal holds the deadline, as returned by [`deadline_ms`].
 pub const DEADLINE_FIELD: &str = "deadline_ms";
 
 /// Returns the deadline in a wait's private data, in milliseconds since the Unix epoch.
@@ -35,15 +35,15 @@ pub fn deadline_ms(private: &[u8]) -> Option<u64> {
     from_private::<WaitState>(private)?.deadline_ms
 }
 
-/// Returns whether a resource is an `Anneal::Wait` that waits for a named signal sent to its stack,
-/// instead of only for a time. `private` is the resource's stored state.
+/// Returns whether a resource is an `Anneal::Wait` that waits for a named signal sent to its stack.
+/// Returns `false` for a plain timer. `private` is the resource's stored state.
 pub fn reads_inbox(type_name: &str, private: &[u8]) -> bool {
     type_name == TYPE
         && from_private::<WaitState>(private).is_some_and(|state| state.signal.is_some())
 }
 
-/// Removes from `signals` the signals that an `Anneal::Wait` resource has already consumed or
-/// skipped. `private` is that resource's stored state.
+/// Drops the signals that an `Anneal::Wait` resource has already consumed or skipped. `private` is
+/// that resource's stored state.
 pub fn remove_consumed(signals: &mut Vec<Signal>, private: &[u8]) {
     if let Some(state) = from_private::<WaitState>(private)
         && let Some(name) = &state.signal
@@ -217,9 +217,9 @@ impl WaitState {
                 made: object,
                 longest: deadline.map(|deadline| deadline.saturating_sub(now)),
             }),
-            // Use `left_behind` so that the engine stores the `TimedOut` phase along with the
-            // failure. Otherwise an automatic retry would resume waiting, and a late signal could
-            // still complete the wait.
+            // A `left_behind` failure carries state for the engine to store, in this case the
+            // `TimedOut` phase. Without that state, an automatic retry would resume waiting, and a
+            // late signal could still complete the wait.
             Phase::TimedOut => {
                 let name = self.signal.unwrap_or_default();
                 let message = format!("timed out waiting for signal {name:?}");
@@ -290,8 +290,9 @@ impl InternalProvider for WaitProvider {
             _ if has_changed("signal") || has_changed("after") => true,
             Phase::Complete => false,
             Phase::Waiting => ["seconds", "until", "cursor"].into_iter().any(has_changed),
-            // Restart a timed-out wait if a property changed or the operator requested a retry.
-            // Unlike an automatic retry, the operator's retry has `received` set to `None`.
+            // Restart a timed-out wait if a property changed or the operator requested a retry. An
+            // automatic retry passes in the signals received so far, so `None` identifies the
+            // operator's retry.
             Phase::TimedOut => received.is_none() || !changed.is_empty(),
         };
         if restarts {

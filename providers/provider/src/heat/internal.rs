@@ -50,8 +50,8 @@ pub(super) trait InternalProvider: Send + Sync {
         None
     }
 
-    /// Imports a resource. The default implementation runs a create, but keeps the imported
-    /// physical id. That is correct for a type whose state depends only on its properties.
+    /// Imports a resource. By default, computes the same state as a create would, but with the
+    /// imported physical id. That is correct for a type whose state depends only on its properties.
     async fn import(
         &self,
         ctx: &CallContext,
@@ -108,9 +108,10 @@ impl<T: InternalProvider> Provider for T {
         InternalProvider::continue_delete(self, ctx, request).await
     }
 
-    /// Returns the stored state, because these types have no external object to read. After an
-    /// interrupted update or delete, reports that the action had no effect, because only a
-    /// completed call changes the stored state.
+    /// Returns the stored state, because these types have no external object to read.
+    ///
+    /// Only a completed call changes the stored state. An interrupted update or delete is therefore
+    /// reported as having had no effect.
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let prior = request.prior;
         let Some(physical_id) = prior.physical_id else {
@@ -152,9 +153,11 @@ impl<T: InternalProvider> Provider for T {
     }
 }
 
-/// Plans a resource whose private data stores digests of its last applied properties. `digests`
-/// extracts them from that data. If any property differs, `on_change` decides between an update and
-/// a replacement. A resource without an instance is planned as a create.
+/// Plans a resource by comparing its properties with the digests of the last applied properties.
+/// The `digests` callback extracts those digests from the stored state.
+///
+/// Plans a create if the resource does not exist yet, and the action `on_change` (update or
+/// replace) if any property differs.
 pub(super) fn plan_by_digests<State: DeserializeOwned>(
     request: &PlanRequest<'_>,
     schema: &TypeSchema,

@@ -1,5 +1,6 @@
-//! `AWS::AutoScaling::LaunchConfiguration`: the member definition of an instance group. The compiler
-//! copies the properties into the members, so the provider only issues a name.
+//! `AWS::AutoScaling::LaunchConfiguration`: the settings for the servers in an instance group. The
+//! template compiler copies these settings to each server, so the provider only has to generate a
+//! name for the resource.
 
 use std::convert::identity;
 

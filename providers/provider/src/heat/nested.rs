@@ -23,7 +23,8 @@ use crate::request::{
 use crate::schema::{Kind, OnChange, PropertySchema, TypeSchema};
 use crate::wait::wait_seconds;
 
-/// The name of the placeholder type.
+/// The internal resource type that represents a nested template or group, so that other resources
+/// can refer to it.
 pub(crate) const NESTED: &str = "Anneal::Nested";
 
 /// The provider of `Anneal::Nested`.
@@ -87,10 +88,10 @@ impl Default for NestedProvider {
 struct NestedState {
     made_of: PropertyDigests,
     reference_id: Option<String>,
-    /// The value of the template function `get_resource`, unless `reference_id` overrides it.
+    /// The default value of the template function `get_resource`, used if `reference_id` is unset.
     ///
-    /// `None` if an early release created the instance. `get_resource` then still returns the
-    /// physical id, so that upgrading Anneal does not change dependent resources.
+    /// Instances from early releases lack this field, and fall back to the physical id as those
+    /// releases did. Upgrading Anneal therefore does not change dependent resources.
     #[serde(default)]
     nested_id: Option<String>,
 }

@@ -174,8 +174,9 @@ impl StringGenerator {
         Ok(Self { length, sources })
     }
 
-    /// Generates a string as Heat does: draws the minimum from each set, fills the rest from
-    /// uniformly chosen sets, and shuffles the result.
+    /// Generates a string as Heat does. First picks the required number of characters (`min`) from
+    /// each character set. Then picks each remaining character from a random set, and shuffles the
+    /// result.
     fn generate(&self, rng: &mut impl CryptoRng) -> String {
         let mut characters = Vec::with_capacity(self.length);
         for source in &self.sources {

@@ -109,8 +109,9 @@ fn schema(names: &FieldNames) -> TypeSchema {
 #[derive(Serialize, Deserialize)]
 struct WaitConditionState {
     made_of: PropertyDigests,
-    /// Failure signals with a `number` up to this value belong to an earlier attempt, and are
-    /// ignored. Set to the call's fencing token when the wait restarts, and 0 before that.
+    /// The fencing token of the call that last restarted the wait, or 0 if none has. Signals that
+    /// arrive after the restart have a `number` above this value. Failures reported by older
+    /// signals are ignored.
     since: u64,
 }
 

@@ -48,9 +48,9 @@ impl HttpProvider {
             true => response.json(),
             false => response.parsed("read")?,
         };
-        // If `ignore_changes` covers the whole body, the server's response becomes the body of
-        // later updates. Drop the top-level fields that the template does not declare, such as
-        // `id`, which an update must not send.
+        // If `ignore_changes` covers the whole body, later updates send the object back as the
+        // server returned it. Drop the top-level fields that the template does not declare, such as
+        // `id`, because an update must not send them.
         if let (true, Value::Object(found)) = (request.paths.covers_pointer(&pointer), &mut found) {
             found.retain(|field, _| body.get(field).is_some());
         }

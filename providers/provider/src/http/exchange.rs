@@ -251,7 +251,7 @@ mod tests {
             status in any::<u16>(),
             body in prop_oneof![
                 corrupted(br#"{"id": "7", "list": [{"a": null}, 1e400]}"#.to_vec()),
-                // Multi-byte characters check that the message is truncated at a character
+                // Use multi-byte characters, to test that the message is truncated at a character
                 // boundary.
                 (ERROR_BODY_MAX_BYTES - 8..ERROR_BODY_MAX_BYTES + 8)
                     .prop_map(|length| "\u{20ac}".repeat(length).into_bytes()),

@@ -45,9 +45,9 @@ pub(super) fn differences(
     differences
 }
 
-/// The template has changed the request body from `before` to `after`. Returns whether the remote
-/// object `found` already has all of these changes. A changed field that the server does not return
-/// cannot be confirmed, so the result is then `false`.
+/// Returns whether the remote object (`found`) already reflects every change between the request
+/// bodies `before` and `after`. Returns `false` if the server omits a changed field, because that
+/// change cannot be confirmed.
 pub(super) fn has_changed_as_declared(
     before: &Value,
     after: &Value,
@@ -72,12 +72,12 @@ pub(super) fn has_changed_as_declared(
     is_confirmed
 }
 
-/// Returns the request body `declared`, updated with the actual values of the remote object
-/// `found`.
+/// Returns the template's request body (`declared`), updated with the actual values of the remote
+/// object (`found`). Placeholders such as `{instance}` are left unchanged, as are fields that the
+/// server has never returned, such as passwords.
 ///
-/// Placeholders such as `{instance}` keep their declared value. So do fields that the server has
-/// never returned, such as passwords. `pointer` is the JSON pointer of `declared` within the whole
-/// body. Returns `None` if the server has removed that value.
+/// The function is recursive, and `pointer` is the JSON pointer of the current field. Returns
+/// `None` if the server has removed that field.
 pub(super) fn current_body(
     declared: &Value,
     found: Option<&Value>,
@@ -107,8 +107,8 @@ pub(super) fn current_body(
     }
 }
 
-/// Checks the ownership tags of the remote object `found`. A tag is a field for which the request
-/// body `sent` has an `{instance}` or `{key}` placeholder.
+/// Checks the ownership tags of a remote object (`found`). A field is a tag if the request body
+/// (`sent`) sets it to `{instance}` or `{key}`.
 ///
 /// Calls `accept(placeholder, actual value)` for each tag, and returns whether all were accepted.
 /// Returns `None` if the object has no tag.

@@ -10,8 +10,8 @@ use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
 
 impl HttpSpec {
-    /// Returns the declared bodies of `previous` and `self`, so that the caller can check whether
-    /// the remote object already has the change.
+    /// Returns the old and new request bodies, from `previous` and `self`. The caller uses them to
+    /// check whether the remote object is already up to date.
     ///
     /// Returns `None` if that check is impossible: the resource has no `read` request, or the URL
     /// or another part of the create request has changed too.
@@ -22,9 +22,8 @@ impl HttpSpec {
         (previous.desired().zip(self.desired())).filter(|_| is_comparable)
     }
 
-    /// Returns a copy of the create request, for checking whether settings such as its method or
-    /// path have changed. If its body describes the object's desired state, the copy has no body,
-    /// because that state is compared separately.
+    /// Returns the create request, for comparing settings such as the method and path. A body that
+    /// describes the desired state is left out, because the desired state is compared separately.
     fn create_settings(&self) -> Option<RequestSpec> {
         let mut create = self.create.clone()?;
         if matches!(self.desired_request(), Some(("create", _))) {
@@ -33,8 +32,8 @@ impl HttpSpec {
         Some(create)
     }
 
-    /// Returns whether the remote object `found` already has all the changes by which this spec
-    /// differs from the `previous` spec.
+    /// Returns whether the remote object (`found`) already reflects every change from `previous` to
+    /// `self`.
     pub(super) fn is_change_present(&self, previous: &Self, found: &Value) -> bool {
         self.body_change(previous).is_some_and(|(before, after)| {
             has_changed_as_declared(before, after, found, &previous.seen_fields)
@@ -43,9 +42,8 @@ impl HttpSpec {
 }
 
 impl HttpProvider {
-    /// Returns whether a template change was already made to the remote object, for example by
-    /// hand. `previous` and `spec` are the properties before and after the change. Reads the object
-    /// to find out.
+    /// Reads the remote object and returns whether it already reflects the change from `previous`
+    /// to `spec`. For example, a user may have made the same change by hand.
     pub(super) async fn has_change(
         &self,
         ctx: &CallContext,

@@ -1,5 +1,5 @@
-//! Finds the object that an earlier cluster, whose state is lost, created for a resource. The
-//! object can then be adopted instead of created a second time.
+//! Finds objects that are left over after a cluster's state was lost. A new cluster can then adopt
+//! those objects instead of creating duplicates.
 //!
 //! The lost cluster's instance ids and idempotency keys are unknown, so neither a search by
 //! ownership tag nor a repeated request can find such an object.
@@ -13,9 +13,9 @@ use crate::failure::Failure;
 use crate::request::{ObjectState, Values};
 
 impl HttpSpec {
-    /// Returns an HTTP request that finds the resource's object regardless of which instance
-    /// created it. An example is a read of the URL that `create` writes to. Returns `None` if the
-    /// resource has no such request.
+    /// Returns an HTTP request that finds the resource's object without relying on an ownership
+    /// tag. An example is a read of the URL that `create` writes to. Returns `None` if the resource
+    /// has no such request.
     fn untagged_finder(&self) -> Option<Finder> {
         let by_url = || self.overwrite_finder(self.create.as_ref()?);
         let finder = self.finder().filter(|finder| !finder.by_tag);
@@ -118,11 +118,11 @@ impl HttpProvider {
     /// In a cluster that was restored from a backup, finds the object that the original cluster
     /// created for this resource.
     ///
-    /// Runs the `find` request without its ownership filter. Exactly one result must have the
-    /// original cluster's tag and match the declared body.
+    /// Sends the `find` request without the query parameters that contain `{instance}` or `{key}`.
+    /// Exactly one result must have the original cluster's tag and match the template's body.
     ///
-    /// The server may not support the unfiltered request, so a failure counts as "not found".
-    /// Previews warn about this risk.
+    /// The server may reject the modified request, so any error yields `None`. Anneal could then
+    /// create a duplicate, which previews warn about.
     async fn tagged_by_predecessor(&self, ctx: &CallContext, spec: &HttpSpec) -> Option<Candidate> {
         let finder = spec.unfiltered_finder().filter(|_| ctx.has_predecessor())?;
         let mut found = self.search(ctx, spec, &finder).await.ok()?;
@@ -131,8 +131,8 @@ impl HttpProvider {
     }
 
     /// Imports the object `physical_id` for a resource that has no `read` request, and so cannot
-    /// fetch the object by id. Runs the same search as adoption (`orphan`), and fails unless the
-    /// search finds that id.
+    /// fetch the object by id. Searches for the object with `Self::orphan` instead, and fails
+    /// unless the result has that id.
     pub(super) async fn import_by_search(
         &self,
         ctx: &CallContext,

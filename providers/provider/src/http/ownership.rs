@@ -52,7 +52,8 @@ pub(super) struct Candidate {
 /// create was lost.
 pub(super) struct Finder {
     pub(super) action: RequestSpec,
-    /// `true` for a `find` request, which may return a list. `false` for a read of a known URL.
+    /// Whether the response may be a list of objects. True for a `find` request, and false for a
+    /// read of a known URL.
     pub(super) lists: bool,
     /// Whether the request contains `{instance}` or `{key}`, and thus asks the server only for
     /// objects that belong to this resource instance.
@@ -82,8 +83,8 @@ impl HttpSpec {
         Some(Finder::at(read.clone()))
     }
 
-    /// Returns a request that reads the object that `create` would overwrite. Only a PUT to a fixed
-    /// path can overwrite an object.
+    /// If `create` could overwrite an existing object, returns a request to read that object. Only
+    /// a PUT to a fixed path can overwrite an object.
     pub(super) fn overwrite_finder(&self, create: &RequestSpec) -> Option<Finder> {
         if create.method != "PUT" || contains_tag_placeholder(&create.path) || create.needs_id() {
             return None;
@@ -166,8 +167,7 @@ impl HttpProvider {
     }
 }
 
-/// Builds the conflict that is reported when a create is refused because it would overwrite an
-/// existing object.
+/// Returns the conflict to report instead of overwriting an existing object.
 pub(super) fn conflict(physical_id: String) -> Applied {
     let message = "the object already exists and was not created by this resource, so it was \
                    left unchanged. Remove the object, or set `adopt: true` to overwrite it (it \
@@ -261,8 +261,8 @@ pub(super) fn clear_pending_create<T>(ctx: &CallContext, result: &Result<T, Fail
                 ids: None,
                 first: Some(first),
             };
-            // Ignore a write error. At worst, the server rejects the next attempt's body, and that
-            // attempt reports the error.
+            // Ignore a write error. Without the saved token, the retry sends a different body. At
+            // worst, the server rejects that body and the retry reports the error.
             let _ = RECORDS.save(ctx, &pending);
         }
         _ => RECORDS.remove(ctx),

@@ -55,9 +55,11 @@ impl HttpProvider {
             }
         }
         let by_key = spec.idempotency_header.is_some() && lost == Some(ActionKind::Create);
-        // Learn the outcome by resending the create with the same idempotency key. If `finder` is
-        // set, the search above found an object whose owner is unknown. Do not resend a PUT in that
-        // case, because it could overwrite that object.
+        // Learn the outcome by resending the create with the same idempotency key.
+        //
+        // A search with a clear result has already returned above. So if a search ran (`finder` is
+        // set), it found an object with an unknown owner. Do not resend a PUT in that case, because
+        // it could overwrite that object.
         if by_key && (finder.is_none() || create.method != "PUT") {
             return self.resend_create(ctx, spec, create).await;
         }
@@ -74,7 +76,7 @@ impl HttpProvider {
         }))
     }
 
-    /// Sends the finder's request and returns all objects in the response.
+    /// Sends the search request in `finder` and returns all objects in the response.
     pub(super) async fn search(
         &self,
         ctx: &CallContext,
@@ -130,8 +132,7 @@ impl HttpProvider {
         let response = self.send(ctx, spec, &create, None).await?;
         if !create.expects(response.status) {
             return match response.status {
-                // The URL to which creates are sent does not exist, so the object cannot exist
-                // either.
+                // The create endpoint does not exist, so the object cannot exist either.
                 404 | 410 => Ok(LostCreateOutcome::Absent),
                 // This rejection does not reveal the outcome of the first request. That request may
                 // have been rejected too. Or it may have created the object, and the server now

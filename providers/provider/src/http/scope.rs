@@ -42,9 +42,9 @@ impl HttpSpec {
             .filter(|(name, _)| !TRANSPORT_HEADERS.contains(&name.as_str()))
             .collect();
         headers.sort();
-        // Resources with different credentials normally see different objects, so their ids cannot
-        // conflict. With `adopt`, however, they might claim the same object. An empty `account`
-        // makes equal ids conflict regardless of the credentials.
+        // Different credentials normally see different objects, so the credentials are part of the
+        // id's scope. With `adopt`, however, two resources might claim the same object despite
+        // different credentials. Leave `account` empty in that case, which acts as a wildcard.
         let account = match self.adopt || (headers.is_empty() && user.is_empty()) {
             true => String::new(),
             false => json!([user, headers]).to_string(),
@@ -57,8 +57,8 @@ impl HttpSpec {
         self.needs_id() || self.create.as_ref().is_some_and(|it| it.method == "PUT")
     }
 
-    /// Returns the configured request that best shows which remote object this resource manages. A
-    /// request that uses `{id}` is preferred.
+    /// Returns the request whose URL or body identifies the remote object, such as `GET
+    /// /items/{id}`. A request that uses `{id}` is preferred.
     ///
     /// Returns `None` for a resource that only reads, or only sends a POST. Such a resource never
     /// modifies an existing object.

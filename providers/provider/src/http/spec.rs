@@ -41,15 +41,14 @@ pub(super) struct HttpSpec {
     /// Additional CA certificates, as a file path or inline PEM data.
     #[serde(default)]
     pub(super) ca_file: Option<String>,
-    /// Digests of the last applied properties, used to detect template changes. `None` if the
-    /// remote object is not known to have those properties.
+    /// Digests of the last applied properties, used to detect template changes. `None` if Anneal
+    /// cannot confirm that the properties were applied.
     pub(super) made_of: Option<PropertyDigests>,
-    /// The declared body fields that the server returned after the last write. If such a field
-    /// disappears, the object has drifted.
+    /// The fields of the template's body that the server echoed after the last write. If such a
+    /// field disappears, the object has drifted.
     pub(super) seen_fields: Vec<String>,
-    /// Shows which field of the remote object holds the ownership tag, when recovering from an
-    /// interrupted create. This is that create's request body, with null for values that are no
-    /// longer known. Never sent to the server.
+    /// The request body of an interrupted create, with null for values that are no longer known.
+    /// Used only to locate the field that holds the ownership tag, and never sent to the server.
     #[serde(skip)]
     pub(super) partial_body: Option<Value>,
 }
@@ -147,8 +146,8 @@ impl HttpSpec {
 
     /// Returns the name and spec of the request whose body describes the object's desired state.
     ///
-    /// That is `update` if it has a body. Otherwise it is `create`, unless the resource has a
-    /// top-level `body`. Returns `None` if neither request qualifies.
+    /// The order of precedence is `update.body`, the top-level `body` property, and `create.body`.
+    /// Returns `None` if the top-level `body` applies, or if no body is set.
     pub(super) fn desired_request(&self) -> Option<(&'static str, &RequestSpec)> {
         let update = self.update.as_ref().map(|request| ("update", request));
         let create = self.create.as_ref().filter(|_| self.body.is_none());

@@ -119,7 +119,8 @@ fn truncate_front(path: &Path) -> io::Result<()> {
     })
 }
 
-/// Encrypts the plaintext segments of a log that starts with plaintext.
+/// Encrypts any plaintext in the log at `path`. Does nothing if the start of the log is already
+/// encrypted.
 pub(super) fn seal_plaintext(path: &Path, writer: &Writer) -> io::Result<()> {
     let mut begin = Vec::new();
     match File::open(path) {

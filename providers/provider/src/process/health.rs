@@ -154,11 +154,11 @@ pub(super) fn validate_health(properties: &Values, unknown: &[PropertyPath]) -> 
     Some(Diagnostic { path, message })
 }
 
-/// Returns an error if a failed health check may be a false alarm, which would restart a healthy
-/// process.
+/// Returns an error if a failed health check may be a false alarm. The error keeps Anneal from
+/// restarting a healthy process.
 ///
-/// That is the case if the check runs a command, and the namespace's Unix user or environment has
-/// changed since the process started. The change alone could make the command fail.
+/// A false alarm is possible if the check runs a command, and the namespace's Unix user or
+/// environment has changed since the process started. The change alone could make the command fail.
 pub(super) fn confirm_unhealthy(
     record: &ProcessRecord,
     spec: &ProcessSpec,

@@ -1,13 +1,19 @@
 //! Decides whether a successful health check came from the supervised process or from another
 //! listener.
 //!
-//! | listener | result before the process started | success counts |
+//! The check runs once before the process starts, as a baseline. Whether a later success is trusted
+//! depends on that baseline and on who owns the port:
+//!
+//! | port owner | baseline result | a success is trusted |
 //! |---|---|---|
 //! | the process or a descendant | any | immediately |
-//! | another instance | 5xx status | immediately, as the listener is a gateway |
+//! | another instance | 5xx status | immediately |
 //! | another instance | any other result | never |
 //! | unmanaged or unknown | failure | immediately |
 //! | unmanaged or unknown | success | after a failed check, or after `timeout_seconds` of uptime |
+//!
+//! If another instance answers with 5xx until this process starts, that instance is assumed to be a
+//! reverse proxy in front of this process.
 //!
 //! The history is stored in the process record, so that another engine reaches the same decision if
 //! the waiting engine dies.
@@ -36,7 +42,8 @@ pub(super) struct HealthHistory {
     passed: Option<HealthEvidence>,
 }
 
-/// The result of the health check before the process started.
+/// The result of a health check that is run before starting the process, to detect whether another
+/// process already answers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum BaselineResult {
     No,
@@ -44,8 +51,8 @@ enum BaselineResult {
     Yes,
 }
 
-/// Why a successful health check was accepted as proof that the supervised process is healthy.
-/// Success alone is not proof, because an unrelated process may be answering on the same port.
+/// The reason for trusting a successful health check. A reason is needed because an unrelated
+/// process may be answering on the same port.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 enum HealthEvidence {
     Listens(ListeningSocket),
@@ -53,10 +60,10 @@ enum HealthEvidence {
 }
 
 impl HealthHistory {
-    /// Creates an empty history for a process that is already running.
+    /// Creates the history for a process that is already running.
     ///
-    /// `with_baseline` runs the health check before the process starts, to detect another listener.
-    /// That is no longer possible here, so the history assumes that the check would have failed.
+    /// Assumes that no other process was answering the health check before this process started.
+    /// For a process that has not started yet, use `with_baseline`, which tests that assumption.
     pub(super) fn new(health: &HealthCheck) -> Self {
         Self {
             probe: health.probe.clone(),
@@ -99,8 +106,8 @@ impl HealthHistory {
         self.failed_check = true;
     }
 
-    /// Returns `true` if this process is known to have passed a health check. If the process passed
-    /// by listening on the checked port, the result is `true` only while that socket stays open.
+    /// Returns `true` if this process is known to have passed a health check. If the check was
+    /// trusted because the process owned the listening socket, that socket must still be open.
     pub(super) fn has_passed(&self) -> bool {
         match &self.passed {
             None => false,

@@ -98,8 +98,8 @@ fn classify_owner(
         return PortOwner::Unmanaged(description);
     };
     // A matching instance id does not prove that the process is ours: an engine that runs on a copy
-    // of the host directory starts a second process with the same id. So also compare the record
-    // directory from which the process was started.
+    // of the host directory starts a second process with the same id. So also check that
+    // `RECORD_VARIABLE` in the process's environment names our record directory.
     let by_record = variable(RECORD_VARIABLE);
     if instance == instance_id && (by_record.is_none() || by_record == record_name(&record.dir)) {
         return PortOwner::Own(socket.clone());

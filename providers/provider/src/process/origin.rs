@@ -29,8 +29,8 @@ impl ProcessOrigin {
 
     /// Returns whether the current namespace may import this process.
     ///
-    /// An import stops the process and starts a new process in its place. A namespace that a policy
-    /// restricts may therefore import only processes that it started itself.
+    /// A namespace with a sandbox policy may import only its own processes, because an import stops
+    /// the process and starts a replacement.
     pub(super) fn may_be_imported(&self) -> bool {
         let sandbox = Sandbox::current();
         !sandbox.has_policy() || self.namespace.as_deref() == sandbox.namespace()

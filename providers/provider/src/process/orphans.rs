@@ -1,5 +1,5 @@
-//! Finds orphans: processes that a lost cluster started for the same resource and that are still
-//! running on this host.
+//! Finds orphans: processes that are still running on this host after their cluster's state was
+//! lost. A new cluster can adopt an orphan for the corresponding resource.
 
 use std::fs;
 
@@ -19,7 +19,7 @@ pub(super) struct OrphanProcess {
 
 impl OrphanProcess {
     /// Returns a copy of `ctx` for acting on this process. The copy has the instance id under which
-    /// the lost cluster started the process.
+    /// the process was originally started.
     pub(super) fn context(&self, ctx: &CallContext) -> CallContext {
         CallContext {
             instance_id: self.terms.instance_id.clone(),
@@ -58,8 +58,8 @@ fn find_all(ctx: &CallContext) -> Vec<OrphanProcess> {
     records.flatten().filter_map(orphan).collect()
 }
 
-/// Returns the physical id of a running process that a lost cluster started for the calling
-/// resource. Fails if several such processes are running.
+/// Returns the physical id of a running process that another cluster started for the resource in
+/// `ctx`. Fails if several such processes are running.
 pub(super) fn find(ctx: &CallContext) -> Result<Option<String>, Failure> {
     let found = find_all(ctx);
     if found.len() > 1 {

@@ -15,9 +15,11 @@ use crate::sandbox::Sandbox;
 /// client received, so that the line is not sent again.
 const STATUS_DIGEST_CHARS: usize = 12;
 
-/// Returns the output of the instance's process, preceded by the output of the resource's previous
-/// process. Each log ends with a status line if the process's status has changed since the cursor
-/// was issued.
+/// Reads the resource's process output, starting at the cursor `request.after`. If the current
+/// process replaced an earlier process, the earlier log comes first.
+///
+/// A status line is appended to a log if its process's status has changed since the cursor was
+/// issued.
 pub(super) fn read_logs(ctx: &CallContext, request: LogsRequest<'_>) -> io::Result<Option<Logs>> {
     let own = ProcessRecord::of(ctx);
     let after = LogCursor::parse(request.after);
@@ -26,9 +28,8 @@ pub(super) fn read_logs(ctx: &CallContext, request: LogsRequest<'_>) -> io::Resu
     let mut records = vec![own];
     if !is_after(&records[0]) {
         let before = previous_record(ctx, &records[0]);
-        // The output starts with the log of the resource's previous process. Include that log
-        // unless the client has already read past it: that is, if the request has no cursor or the
-        // cursor points into that log.
+        // The log of the resource's previous process comes first. Include that log if the client is
+        // reading from the beginning (no cursor), or if its cursor is still within that log.
         if let Some(before) = before.filter(|before| after.is_none() || is_after(before)) {
             records.insert(0, before);
         }

@@ -112,7 +112,7 @@ pub(super) struct SupervisorState {
     pub(super) process: Option<ProcessId>,
     /// The time of the last start, in RFC 3339 format.
     pub(super) started_at: String,
-    /// A description of the last exit.
+    /// A description of how the supervised process last exited.
     pub(super) ended: Option<String>,
     /// Whether the supervisor has finished and will not restart the process.
     pub(super) over: bool,
@@ -143,7 +143,8 @@ impl ProcessRecord {
         Self::sealed(ctx.host_dir.join(PROCESSES_DIR).join(name), &ctx.seals)
     }
 
-    /// Returns the record in `dir`, with the keys needed to read encrypted files.
+    /// Returns a handle to the process record in `dir`. The handle uses the keys in `seals` to read
+    /// encrypted files.
     pub(super) fn sealed(dir: PathBuf, seals: &Seals) -> Self {
         let seals = seals.clone();
         Self { dir, seals }
@@ -219,9 +220,8 @@ impl ProcessRecord {
     /// Returns `true` if the running supervisor is from an earlier release and needs an unencrypted
     /// `order.json`.
     pub(super) fn has_legacy_supervisor(&self) -> io::Result<bool> {
-        // An old supervisor has two traits: `keeps_order` is unset in its state file, and its
-        // configuration file is unencrypted. Check both, because `keeps_order` is also unset while
-        // a current supervisor is still starting.
+        // Only current supervisors set `keeps_order`, but the flag is also unset while they are
+        // starting. To rule out that case, also require an unencrypted configuration file.
         Ok(self.is_supervised()?
             && !self.state().keeps_order
             && !self.file(CONFIG_FILE).is_sealed())

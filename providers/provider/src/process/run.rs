@@ -173,9 +173,9 @@ pub(super) async fn await_health(
                             started.elapsed() + FOREIGN_LISTENER_INTERVAL >= limit;
                         match history.accept_success(from, timeout_elapsed) {
                             Ok(()) if started.elapsed() >= MIN_UPTIME => {
-                                // Remember that the health check response was accepted for this
-                                // process. Ignore a write error, which only makes the next health
-                                // check identify the listener again.
+                                // Persist that the health check passed. Ignore a write error: the
+                                // next check then merely has to find out again which process owns
+                                // the port.
                                 let _ = record.write_health_history(history);
                                 return Ok(Ok(state));
                             }

@@ -35,8 +35,8 @@ pub(crate) const LAUNCH_SUBCOMMAND: &str = "launch";
 /// The hidden subcommand that runs the supervisor.
 pub(crate) const SUPERVISE_SUBCOMMAND: &str = "supervise";
 
-/// Time to wait for the record's lock, which engines take briefly to check for a running
-/// supervisor.
+/// How long a new supervisor waits to lock its `ProcessRecord`. Engines take that lock briefly to
+/// check for a running supervisor.
 const LOCK_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time allowed for a new supervisor to take its lock.
 const LAUNCH_TIMEOUT: Duration = Duration::from_secs(5);
@@ -56,7 +56,8 @@ const LOG_MAX_BYTES: u64 = 8 * 1024 * 1024;
 /// left the group can keep the pipe open longer.
 const OUTPUT_DRAIN_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// Spawns a detached supervisor and exits as soon as it has acquired the record's lock.
+/// Spawns a detached supervisor. Exits once the supervisor has locked its `ProcessRecord`, which
+/// shows that the supervisor is running.
 pub(crate) fn launch_main(arguments: &[OsString]) -> ExitCode {
     match launch(arguments) {
         Ok(()) => ExitCode::SUCCESS,
@@ -83,9 +84,8 @@ fn launch(arguments: &[OsString]) -> io::Result<()> {
         .spawn()?;
     let until = Instant::now() + LAUNCH_TIMEOUT;
     while !record.is_supervised()? {
-        // The supervisor has not been seen holding its lock, but may have started and finished
-        // between two polls. Its state file then has `over` set, and the launch counts as
-        // successful.
+        // The supervisor may have started and finished between two polls of its lock. Before
+        // reporting a failure, check whether its state file records a finished run (`over`).
         if supervisor.try_wait()?.is_some() || Instant::now() >= until {
             return if record.state().over {
                 Ok(())
@@ -187,9 +187,8 @@ async fn supervise(
         seals_output: log_key.is_some(),
         ..SupervisorState::default()
     };
-    // The first start of the process is part of the engine's call, and is allowed only until the
-    // engine's lease expires. Restarts are the supervisor's own job, so the loop lifts this
-    // deadline.
+    // The first start happens on behalf of the engine, so it must occur before the engine's lease
+    // expires. Restarts are independent of the engine and have no deadline.
     let mut start_until = lease_end;
     let mut wait = RESTART_WAIT_MIN;
     // Reread the settings on each use, because an update may change them while the process runs.
@@ -242,7 +241,8 @@ async fn supervise(
         } else {
             wait
         };
-        // An explicit restart request skips the remaining backoff.
+        // Wait out the backoff. A request ends the wait early: `Stop` exits, and `Restart` starts
+        // the process at once.
         if let Ok(SupervisorRequest::Stop) = tokio::time::timeout(wait, requests.next()).await {
             return write_final_state(record, &log, state, "stopped".to_owned());
         }

@@ -1,8 +1,8 @@
 //! Detects the exit of any supervised process on this host with a single inotify instance.
 //!
-//! Every exit causes a file event in the process's record: either the supervisor writes its state,
-//! or the kernel closes the files of a killed process. The watcher does no work while idle, and
-//! also covers processes that other engines started.
+//! Each process has a record directory, and every exit causes an inotify event in that directory:
+//! either the supervisor writes its state, or the kernel closes the files of a killed process. The
+//! watcher does no work while idle, and also covers processes that other engines started.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -69,8 +69,9 @@ struct ProcessWatcher<'a> {
     /// The watch descriptor of the directory that contains all records.
     root_watch: i32,
     records: BTreeMap<i32, PathBuf>,
-    /// The process that was running at the last check, by record directory. If the next check finds
-    /// a different process, the old process exited unnoticed, and the watcher requests a refresh.
+    /// Maps the directory of each `ProcessRecord` to the process that was running at the last
+    /// check. If the next check finds a different process, the old process exited unnoticed, and
+    /// the watcher requests a refresh.
     running: BTreeMap<PathBuf, ProcessId>,
     /// The records of exited processes by resource, oldest first.
     ended: BTreeMap<ResourceKey, Vec<PathBuf>>,
@@ -167,8 +168,9 @@ impl<'a> ProcessWatcher<'a> {
         Ok(changed)
     }
 
-    /// Requests a refresh for each record whose process has exited or was restarted. Returns the
-    /// records with a running process.
+    /// Checks the process of each `ProcessRecord` directory in `records`. If a process has exited
+    /// or restarted, asks the engine to refresh its resource. Returns the directories of the
+    /// processes that are running.
     async fn check_records(&mut self, records: BTreeSet<PathBuf>) -> Vec<PathBuf> {
         let mut running_dirs = Vec::new();
         for (index, dir) in records.into_iter().enumerate() {
@@ -198,8 +200,8 @@ impl<'a> ProcessWatcher<'a> {
     }
 
     /// Adds `record` to its resource's list of exited processes, and removes the oldest record if
-    /// the list exceeds `RETAINED_RECORDS`. Otherwise a process that keeps crashing would leave one
-    /// record directory per crash.
+    /// the list exceeds `RETAINED_RECORDS`. The limit keeps a crash loop from leaving a record
+    /// directory behind for every crash.
     fn prune_records(&mut self, record: ProcessRecord) {
         let Some(owner) = ResourceKey::of(&record) else {
             return;

@@ -15,7 +15,8 @@ pub(super) struct Catalog<'a> {
 }
 
 impl<'a> Catalog<'a> {
-    /// Creates the objects, skipping types whose service a real cloud lacks.
+    /// Creates the test objects. On a real cloud, skips the types of any service that is not
+    /// installed.
     pub(super) async fn create(cloud: &'a Cloud) -> Self {
         let mut catalog = Self {
             cloud,

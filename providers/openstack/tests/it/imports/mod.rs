@@ -21,8 +21,8 @@ const SUBNET: &str = "OS::Neutron::Subnet";
 const SNAPSHOT_TYPES: [&str; 2] = ["OS::Cinder::Backup", "OS::Nova::ServerImage"];
 const NO_DRIFT: [&str; 0] = [];
 
-/// Asserts that an import changed only ownership tags. Allows at most one write request for the
-/// object itself. Importing a server may also tag the ports that were created for the server.
+/// Asserts that every write request of an import only sets an ownership tag. At most one write is
+/// allowed, not counting writes to an imported server's ports.
 fn assert_only_tagged(writes: &[String], type_name: &str) {
     let is_own = |write: &&String| type_name != SERVER || !write.contains("/ports/");
     let own = writes.iter().filter(is_own).count();
@@ -34,8 +34,8 @@ fn assert_only_tagged(writes: &[String], type_name: &str) {
     }
 }
 
-/// Whether the type's physical id ends with a name generated for the instance. Importing such a
-/// resource as a new instance changes its id.
+/// Returns whether the type's physical id has an instance-specific suffix. An import creates a new
+/// instance, and therefore changes such an id.
 fn has_generated_id(type_name: &str) -> bool {
     let suffixes = ["RoleAssignment", "ExtraRouteSet", "QoSAssociation"];
     suffixes.iter().any(|suffix| type_name.ends_with(suffix))
@@ -275,9 +275,11 @@ async fn an_imported_rule_is_removed_when_it_leaves_the_template() {
     assert_eq!(open_ports(&group).await, BTreeSet::from([80, 443]));
     assert_eq!(group.drift().await, NO_DRIFT);
 
-    // Cause drift by deleting the rule for port 443 through `original`, which owned the group
-    // before the import. The provider refuses updates after an unexpected change of the ownership
-    // tag, so first copy the attributes with the new tag to `original`.
+    // Cause drift by deleting the rule for port 443. The test does that by updating `original`, the
+    // resource that owned the security group before the import.
+    //
+    // The provider would normally refuse this update, because the import changed the ownership tag.
+    // Copying the current attributes makes `original` expect the new tag.
     original.made.attributes.clone_from(&group.made.attributes);
     original.declared["rules"] = rules(&[80]);
     original.update().await;

@@ -302,7 +302,8 @@ pub(crate) fn found(observed: Observed) -> Found {
     }
 }
 
-/// Formats each difference as `PATH: DESIRED is FOUND`.
+/// Formats each difference as its path, desired value and actual value. For example, `size: 1 is 2`
+/// means that `size` should be 1 but is 2.
 pub(crate) fn format_differences(found: &Found) -> Vec<String> {
     let describe = |difference: &anneal_provider::PropertyDifference| {
         format!(

@@ -77,7 +77,8 @@ impl<'a> Resource<'a> {
         Ok(())
     }
 
-    /// Imports, checks that the plan is empty, and runs the update that follows every import.
+    /// Imports the object `id` and asserts that the plan is empty. Then runs an update, as the
+    /// engine does after every import.
     pub(crate) async fn import(&mut self, id: &str) {
         let type_name = self.type_name;
         let imported = self.try_import(id).await;
@@ -108,7 +109,7 @@ impl<'a> Resource<'a> {
         self.cloud.provider.apply(&self.ctx, request).await
     }
 
-    /// Applies `declared` in place.
+    /// Updates the cloud object in place to match the properties in `self.declared`.
     pub(crate) async fn update(&mut self) {
         let updated = self.try_update().await;
         let made = done(updated.unwrap_or_else(|failure| panic!("{}: {failure}", self.type_name)));

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::{Lifecycle, with};
 use crate::support::{Cloud, Resource, done, format_differences, found, values};
 
-/// Type name prefixes of the services that a cloud may lack. These types are tested here instead of
-/// by the `Catalog` in the `imports` tests.
+/// Type name prefixes of the services that a cloud may lack. The `imports` tests skip these types,
+/// and this module covers them instead.
 pub(crate) const OPTIONAL_SERVICES: [&str; 7] = [
     "OS::Aodh::",
     "OS::Barbican::",
@@ -46,7 +46,8 @@ pub(super) fn assert_none_left(cloud: &Cloud, kind: &str) {
     }
 }
 
-/// Sends a create whose response is lost. Returns `false` on a real cloud, without sending it.
+/// Sends a create request and makes the fake cloud drop the response. On a real cloud, does nothing
+/// and returns `false`.
 pub(super) async fn lose_create(
     cloud: &Cloud,
     service: &str,

@@ -8,8 +8,8 @@ use serde_json::{Value, json};
 use super::{unique_name, with};
 use crate::support::{Cloud, done, format_differences, found};
 
-/// Returns the test cases: a resource type, its properties, and the service and request whose
-/// response is lost.
+/// Returns the test cases as `(resource type, properties, service, request pattern)`. The test
+/// drops the response to the matching request.
 fn lost(cloud: &Cloud) -> Vec<(&'static str, Value, &'static str, &'static str)> {
     let named = |word: &str| json!({ "name": unique_name(cloud, word) });
     let typed = |word: &str| with(&named(word), &json!({ "type": "test" }));

@@ -136,7 +136,8 @@ async fn trunk_and_port_forwarding_lifecycle() {
         .run(&cloud)
         .await;
     }
-    // The ownership tag of a trunk with a description is stored in the Neutron tags.
+    // Also test a trunk that has a description. Its ownership tag is then stored in the `tags`
+    // field instead of in the description.
     lifecycle(
         "OS::Neutron::Trunk",
         json!({ "port": one, "description": "first" }),

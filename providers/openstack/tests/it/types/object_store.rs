@@ -20,7 +20,8 @@ async fn upload(url: &Value, body: &'static str) {
     assert_eq!(response.status(), 201);
 }
 
-/// Makes a container store earlier versions in `archive`, which no resource property can do.
+/// Enables object versioning on `container`, with old versions stored in the container `archive`.
+/// Calls Swift directly, because the resource type has no property for versioning.
 async fn enable_versioning(fake: &FakeOpenStack, container: &str, archive: &str) {
     let (http, domain) = (reqwest::Client::new(), json!({ "id": "default" }));
     let user = json!({ "name": "demo", "domain": domain, "password": "secret" });
@@ -111,8 +112,8 @@ async fn container_that_appears_during_a_create_is_never_claimed() {
     let owner = Resource::create(&cloud, "owner", CONTAINER, json!({ "name": "logs" })).await;
     let declared = json!({ "name": "logs", "PurgeOnDelete": true });
     for is_response_lost in [false, true] {
-        // Make the existence check before the create return 404, as if the owner had created the
-        // container just after that check.
+        // The provider checks whether the container exists before creating it. Answer that check
+        // with a 404, to simulate `owner` creating the container just afterwards.
         let check = Fault::on("object-store", "HEAD", "logs");
         cloud.fault(check.responds(404, Value::Null).times(1));
         if is_response_lost {
@@ -169,9 +170,9 @@ async fn objects_are_deleted_only_with_purge_on_delete() {
     let Some(cloud) = cloud_with(CONTAINER).await else {
         return;
     };
-    // To get a non-empty container, create a signal handle, upload two signals and import the
-    // handle's container. Its temporary URL is the test's only way to upload without a Keystone
-    // token.
+    // The test needs a non-empty container, but has no Keystone token for uploads. A signal handle
+    // provides a container with a signed upload URL. So upload two signals to a handle, then import
+    // its container.
     let (handle, _) = handle(&cloud, &["{}", "{}"]).await;
     let mut container = handle.in_new_cluster();
     container.type_name = CONTAINER;
@@ -251,8 +252,9 @@ async fn signal_fails_on_a_failure_or_an_invalid_upload() {
     fails_with(foreign, "not a valid SwiftSignalHandle").await;
 }
 
-/// Heat stores several signal handles in the same container. The test imitates that by changing the
-/// object name in a signed URL, which only the fake cloud accepts.
+/// Heat stores several `OS::Heat::SwiftSignalHandle` resources in the same container. The test
+/// imitates that by changing the object name in a signed URL. A real cloud would reject the altered
+/// URL, so the test needs the fake cloud.
 #[tokio::test]
 async fn handle_from_heat_keeps_its_url_and_deletes_only_its_own_signals() {
     let Some(cloud) = cloud_with(CONTAINER).await.filter(|it| it.fake.is_some()) else {

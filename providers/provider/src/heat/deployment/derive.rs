@@ -21,11 +21,11 @@ const ID_CHARACTERS: usize = 32;
 /// The input that holds the lifecycle action.
 const ACTION: &str = "deploy_action";
 
-/// Name of an extra property that the engine adds when the `config` property holds only a config's
-/// text. Its value is the full config definition, including inputs and outputs.
+/// Name of an extra property that holds the full definition of a software config, including its
+/// inputs and outputs. The engine adds this property when `config` holds only the script text.
 const FULL_CONFIG: &str = "config.definition";
 
-/// The input, and the attribute, that holds the id of the server.
+/// Key for the server's id, in both the deployment's inputs and its attributes.
 pub(super) const SERVER_ID: &str = "deploy_server_id";
 
 /// The lifecycle action that triggered a deployment.
@@ -78,7 +78,7 @@ pub(super) fn action_of(server_config: &Value) -> DeployAction {
 pub(super) struct DeploymentSpec {
     name: String,
     actions: Vec<DeployAction>,
-    /// Whether the agent must signal the result.
+    /// Whether the deployment waits for the agent on the server to report success or failure.
     pub(super) awaits_signal: bool,
     /// The config's `id`, `group` and `options`.
     config: Map<String, Value>,
@@ -103,11 +103,12 @@ impl DeploymentSpec {
         let mut body = config.remove("config").unwrap_or_else(|| "".into());
         let is_component = config.get("group").is_some_and(|it| it == "component");
         let component_actions = is_component.then(|| complete_component(&mut body));
-        // A software component lists its own actions, such as `CREATE`, and these override the
-        // deployment's `actions` property.
+        // Decide which actions, such as `CREATE`, trigger the deployment. The `actions` property
+        // normally lists them, but an `OS::Heat::SoftwareComponent` has its own list, which takes
+        // precedence.
         //
-        // Do not override if the config has an `id`. Such a config was submitted through the
-        // deployments API, where the client chooses the action.
+        // Ignore the component's list if it has an `id`. The component was then submitted through
+        // the deployments API, where the client chooses the action.
         let component_actions = component_actions.filter(|_| !config.contains_key("id"));
         let actions = component_actions.unwrap_or_else(|| {
             parse_actions(given(properties, "actions").unwrap_or(&default_actions()))
@@ -160,8 +161,8 @@ impl DeploymentSpec {
         merge_standard_inputs(self.inputs.clone(), standard)
     }
 
-    /// Returns the body with its input references resolved, and the referenced names that are not
-    /// among `inputs`.
+    /// Replaces each reference such as `{"get_input": "name"}` in the config's body with the value
+    /// from `inputs`. Returns the new body and the names that were not found.
     fn substituted_body(&self, inputs: &[Value]) -> (Value, Vec<String>) {
         let (mut body, mut unknown) = (self.body.clone(), Vec::new());
         if let Some(key) = &self.input_key {
@@ -284,8 +285,9 @@ pub(super) fn has_replacing_input(properties: &Values, published: &Value) -> boo
     let inputs = take_inputs(&mut config_of(properties), properties);
     let replaces = |input: &&Value| as_boolean(&input["replace_on_change"]) == Some(true);
     inputs.iter().filter(replaces).any(|input| {
-        // Also compare the old value as a string. Earlier releases published defaults unconverted,
-        // and a change from `1` to `"1"` must not force a replacement.
+        // Also compare the old value as a string. Earlier releases sent default values to the
+        // server without converting them to strings. The resulting change from `1` to `"1"` must
+        // not force a replacement.
         let differs = |old: &Value| *old != input["value"] && as_string(old) != input["value"];
         let mut previous = previous.clone();
         previous.any(|old| old["name"] == input["name"] && differs(&old["value"]))
@@ -336,9 +338,9 @@ fn take_inputs(config: &mut Map<String, Value>, properties: &Values) -> Vec<Valu
 
 /// Adds `standard`, the `deploy_*` inputs that every deployment gets, to `inputs`.
 ///
-/// A config that was built for a specific server may already have these inputs, and they may direct
-/// signals to another endpoint. Existing values are therefore overwritten, except for
-/// `deploy_action`.
+/// Existing values are overwritten, except for `deploy_action`. A config that was built for a
+/// specific server may already have these inputs, and their values could make the agent report its
+/// result to the wrong endpoint.
 fn merge_standard_inputs(mut inputs: Vec<Value>, mut standard: Vec<Value>) -> Vec<Value> {
     let has = |inputs: &[Value], name: &Value| inputs.iter().any(|input| input["name"] == *name);
     standard.retain(|input| input["name"] != ACTION || !has(&inputs, &input["name"]));

@@ -43,22 +43,20 @@ fn start(
     });
 }
 
-/// The arguments for suspending or resuming a deployment during an update.
+/// The arguments of `follow_suspension`, for an update that suspends or resumes a deployment.
 pub(super) struct SuspensionRequest<'a> {
     pub(super) is_suspended: bool,
-    /// Whether suspending the server waits for this deployment. If not, the server may be suspended
-    /// before its agent can run the `SUSPEND` config, so that config is skipped.
+    /// Whether this deployment is guaranteed to be suspended before its server. If not, the
+    /// deployment's `SUSPEND` action is skipped, because the server may be unable to run it.
     pub(super) is_ordered: bool,
-    /// The signals that servers have sent to report their results. `None` if this call does not
-    /// continue an earlier wait for signals. An unfinished `SUSPEND` or `RESUME` is then started
-    /// again.
+    /// The results that servers have reported, if this call continues an earlier wait. If `None`,
+    /// any unfinished `SUSPEND` or `RESUME` is restarted.
     pub(super) signals: Option<&'a [Signal]>,
     pub(super) is_group: bool,
 }
 
-/// Has the deployment's servers run their `SUSPEND` or `RESUME` config, or checks on such a run
-/// that is already in progress. Returns `true` once the deployment is suspended or resumed as
-/// requested.
+/// Starts the `SUSPEND` or `RESUME` action on the deployment's servers, or checks its progress if
+/// already started. Returns `true` once the deployment is in the requested state.
 pub(super) fn follow_suspension(
     ctx: &CallContext,
     state: &mut DeploymentState,

@@ -24,9 +24,9 @@ const SIGNAL_TOKEN: &str = "signal_token";
 pub(super) struct Run {
     #[serde(rename = "to_do")]
     pub(super) configs: Map<String, Value>,
-    /// For each server, the fencing token of the call that published its current config. Signal
-    /// numbers are comparable with fencing tokens. A signal whose `number` is not higher than this
-    /// value belongs to an earlier config, and is ignored.
+    /// For each server, the fencing token of the call that published its current config. Any signal
+    /// that arrives later has a `number` above that token. Other signals belong to an earlier
+    /// config, and are ignored.
     pub(super) since: BTreeMap<String, u64>,
     /// The outputs that the config declares.
     pub(super) outputs: Vec<Value>,
@@ -96,9 +96,9 @@ impl DeploymentState {
 
     /// Returns the digests of the last applied properties, for comparison with `declared`.
     ///
-    /// In nested templates, earlier releases set the `config` property to just the config's text.
-    /// The property now holds the full config, which would look like a change. So if the stored
-    /// digest is that of the same text, the result has the digest of the full config instead.
+    /// In nested templates, earlier releases set the `config` property to just the script text,
+    /// whereas it now holds the full definition. That alone must not count as a change. So if the
+    /// stored digest matches the script text in `declared`, `config` is reported as unchanged.
     pub(super) fn applied_for(&self, declared: &Values) -> PropertyDigests {
         let mut applied = self.applied.clone();
         if let Some(text) = given(declared, "config").and_then(config_text) {
@@ -128,9 +128,9 @@ impl DeploymentState {
         let mut attributes = results;
         attributes.insert(DEPLOYMENTS.to_owned(), Value::Object(configs.collect()));
         attributes.insert(SIGNAL_TOKEN.to_owned(), self.token.clone().into());
-        // A single-server deployment stores its server under the empty name. Expose that server's
-        // id as an attribute, so that the cluster can find the deployment even if the server
-        // belongs to another stack.
+        // A single-server deployment stores its server under the key `""`. Expose the server's id
+        // as an attribute. The cluster uses that attribute to find a server's deployments, even
+        // across stacks.
         if let Some(server) = self.servers.get("") {
             attributes.insert(SERVER_ID.to_owned(), server.clone());
         }
