@@ -11,6 +11,7 @@ mod chaos_operator;
 mod chaos_runs;
 mod consent;
 mod deployments;
+mod drift_codes;
 mod drift_repair;
 mod failover;
 mod failpoints;

@@ -12,7 +12,7 @@ use anneal_definition::Evaluated;
 use anneal_proto::engine::v1 as proto;
 use anneal_provider::{
     BootTime, CallContext, IgnoredPaths, Observed, Prior, PropertyDifference, ReadRequest,
-    Registry, Values as Properties,
+    Registry, TIMED_OUT, Values as Properties,
 };
 use anneal_resource::{
     compliance::{ComplianceCache, PendingCall},
@@ -304,10 +304,7 @@ impl DriftReader {
         };
         let read = tokio::time::timeout(READ_TIMEOUT, read);
         Ok(match read.await {
-            Err(_) => RefreshOutcome::Failed(format!(
-                "the provider did not respond within {} s",
-                READ_TIMEOUT.as_secs()
-            )),
+            Err(_) => timed_out("reading the resource"),
             Ok(Err(failure)) => {
                 self.env.tokens.discard(settled.stack_id);
                 let hidden = self.secrets_of(settled, configured.secrets)?;
@@ -393,10 +390,7 @@ impl DriftReader {
         let resolving = settled.sandbox.scope(resolving);
         Ok(match tokio::time::timeout(READ_TIMEOUT, resolving).await {
             Ok(resolved) => resolved.map_err(|failure| RefreshOutcome::Failed(failure.message)),
-            Err(_) => Err(RefreshOutcome::Failed(format!(
-                "the provider's credentials could not be read within {} s",
-                READ_TIMEOUT.as_secs()
-            ))),
+            Err(_) => Err(timed_out("reading the provider's credentials")),
         })
     }
 
@@ -519,6 +513,13 @@ fn encode_outcome(
             })
         }
     }
+}
+
+/// Reports that `operation` exceeded [`READ_TIMEOUT`]. The message contains [`TIMED_OUT`], so the API
+/// returns the code `read_timed_out`.
+fn timed_out(operation: &str) -> RefreshOutcome {
+    let seconds = READ_TIMEOUT.as_secs();
+    RefreshOutcome::Failed(format!("{operation} {TIMED_OUT} after {seconds} s"))
 }
 
 /// The properties, attributes and private data last stored for an instance.
