@@ -1,6 +1,6 @@
 //! Converts the error of a member that failed to start into a failure with a hint.
 
-use anneal_node::member::MemberError;
+use anneal_node::{member::MemberError, replica::StartError};
 
 use crate::exit::Failure;
 
@@ -37,12 +37,28 @@ pub(crate) fn failure(error: MemberError) -> Failure {
 /// Returns `true` if the error indicates data corruption, as opposed to a full disk or missing
 /// permissions.
 fn is_corruption(error: &MemberError) -> bool {
-    let MemberError::Storage(error) = error else {
+    let (MemberError::Storage(error) | MemberError::Start(StartError::Storage(error))) = error
+    else {
         return false;
     };
+    // RocksDB reports some kinds of damage only in its error text.
     let message = error.to_string();
     error.kind() == std::io::ErrorKind::InvalidData
-        || ["Corruption", "MANIFEST", "damaged"]
+        || ["Corruption", "MANIFEST"]
             .iter()
             .any(|word| message.contains(word))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::io::ErrorKind;
+
+    use super::*;
+
+    #[test]
+    fn damaged_state_is_corruption_but_a_full_disk_is_not() {
+        let error = |kind: ErrorKind| MemberError::Start(StartError::Storage(kind.into()));
+        assert!(is_corruption(&error(ErrorKind::InvalidData)));
+        assert!(!is_corruption(&error(ErrorKind::StorageFull)));
+    }
 }
