@@ -2,7 +2,7 @@
 //! through unchanged.
 
 use anneal_proto::v1::Problem;
-use anneal_template::ProblemCode;
+use anneal_template::{Kind, ProblemCode};
 
 /// OpenStack services for which Heat has resource types and Anneal has none.
 const UNSUPPORTED_SERVICES: [&str; 11] = [
@@ -57,7 +57,9 @@ fn heat_text(problem: &Problem) -> Option<String> {
             format!("The specified reference \"{name}\" (in {place}) is incorrect.")
         }
         ProblemCode::UnknownParameter => format!("The Parameter ({}) was not provided.", name?),
-        ProblemCode::WrongType if problem.argument("expected") == Some("an integer") => {
+        ProblemCode::WrongType
+            if problem.argument("expected") == Some(Kind::Integer.describe()) =>
+        {
             let text = problem.argument("value")?.strip_prefix('"')?;
             format!("Value '{}' is not an integer", text.trim_end_matches('"'))
         }

@@ -41,7 +41,7 @@ pub(super) struct Fetcher {
 /// Formats an error of the HTTP client. Omits any advice about installing providers, which does not
 /// apply to modules.
 fn describe(error: Error) -> String {
-    match error.advice().contains("anneal provider") {
+    match error.suggests_provider_mirror() {
         true => error.message().to_owned(),
         false => error.to_string(),
     }

@@ -79,6 +79,11 @@ impl Error {
         &self.advice
     }
 
+    /// Returns `true` if a download failed and the suggested fix is to use a provider mirror.
+    pub fn suggests_provider_mirror(&self) -> bool {
+        self.advice == super::fetch::DOWNLOAD_HINT
+    }
+
     /// Returns `true` if a retry may succeed without operator action.
     pub fn is_transient(&self) -> bool {
         self.is_transient

@@ -27,8 +27,8 @@ const READ_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum length of a redirect chain. Two redirects are typical.
 const REDIRECTS_MAX: usize = 10;
 /// The suggested fix for a failed download.
-const DOWNLOAD_HINT: &str = "try again, or install from a directory or mirror with `anneal provider install SOURCE \
- --from DIR|URL`";
+pub(super) const DOWNLOAD_HINT: &str = "try again, or install from a directory or mirror with \
+    `anneal provider install SOURCE --from DIR|URL`";
 
 /// Parses a download URL, rejecting URLs whose content could be tampered with in transit.
 pub(super) fn parse_secure_url(text: &str) -> Result<Url, String> {
