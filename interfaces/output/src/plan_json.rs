@@ -17,6 +17,8 @@ pub struct Plan {
     update: u64,
     replace: u64,
     delete: u64,
+    reuse: u64,
+    /// The name of `reuse` in earlier releases.
     take_back: u64,
     unchanged: u64,
     warnings: Vec<Problem>,
@@ -50,6 +52,7 @@ impl Plan {
             update: summary.update,
             replace: summary.replace,
             delete: summary.delete,
+            reuse: summary.take_back,
             take_back: summary.take_back,
             unchanged: summary.unchanged,
             warnings: summary.warnings.into_iter().map(Problem::from).collect(),
