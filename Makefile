@@ -33,7 +33,7 @@ ALL = --locked --workspace --all-features
 
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "This is the first build. $(COST_$(1))"
-COST_debug = make verify and make test together take about half an hour on two cores.
+COST_debug = make verify and make test together take about an hour on two cores.
 COST_demo = The demo takes about 7 minutes on two cores.
 COST_release = A release build takes about 20 minutes on two cores.
 

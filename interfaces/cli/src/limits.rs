@@ -47,8 +47,8 @@ pub(crate) struct TemplateLimits {
     )]
     max_scalar_bytes: Option<usize>,
 
-    /// Maximum nesting depth of lists and maps, up to 1024. Properties and outputs are always
-    /// limited to 126 [default: 128]
+    /// Maximum nesting depth of lists and maps, up to 1024. Regardless of this option, a property
+    /// or output can have at most 126 levels [default: 128]
     #[arg(
         long,
         value_name = "N",

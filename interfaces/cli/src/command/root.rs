@@ -29,8 +29,8 @@ pub(crate) struct Cli {
     #[command(flatten)]
     pub(crate) common: GlobalArgs,
 
-    /// Timeout for each request, such as 10s. After `plan`, `apply`, `up`, `stack create` or `stack
-    /// update`, --timeout sets the stack's convergence timeout instead
+    /// Timeout for each request, such as 10s. Note that `plan`, `apply`, `up`, `stack create` and
+    /// `stack update` have their own --timeout, which limits how long the stack may take to converge
     #[arg(long = "timeout", value_name = "DURATION", value_parser = duration::parse)]
     pub(crate) call_timeout: Option<Duration>,
 

@@ -57,8 +57,8 @@ pub(crate) struct Serve {
     #[arg(long, value_name = "HOST:PORT", value_parser = advertised_address)]
     advertise: Option<String>,
 
-    /// URL at which servers and other external systems send signals to resources, such as a load
-    /// balancer in front of all members [default: this member's advertised address]
+    /// Base URL that external systems use to send signals to resources. Typically the URL of a load
+    /// balancer in front of the cluster [default: this member's advertised address]
     #[arg(long, value_name = "URL", value_parser = signal_url)]
     signal_url: Option<String>,
 

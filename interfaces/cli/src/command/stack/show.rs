@@ -21,7 +21,7 @@ pub(crate) struct Show {
     #[command(flatten)]
     target: StackArgs,
 
-    /// Print the stored template instead, normalized and without comments, or the .tf files
+    /// Print the stack's template or .tf files. Templates are normalized and lose their comments
     #[arg(long)]
     template: bool,
 
