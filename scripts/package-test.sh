@@ -25,7 +25,7 @@ try() {
   local script=$1 name=$2
   shift 2
   echo "== $name"
-  if "${alone[@]}" "$trials/apart.sh" "${ROOT:-/}" "$trials/$script" "$@" </dev/null; then echo "   passed"; else failed+=("$name"); fi
+  if "${alone[@]}" "$trials/unshare.sh" "${ROOT:-/}" "$trials/$script" "$@" </dev/null; then echo "   passed"; else failed+=("$name"); fi
 }
 
 if ! command -v ip >/dev/null; then

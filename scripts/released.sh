@@ -15,7 +15,7 @@ if ! git cat-file -e "$commit^{commit}" 2>/dev/null; then
   echo "Fetch it (git fetch --unshallow in a shallow clone), or set RELEASED=PATH to an existing binary." >&2
   exit 1
 fi
-echo "Building release $commit. This takes several minutes; the result is cached." >&2
+echo "Building release $commit. This takes up to half an hour; the result is cached." >&2
 rm -rf "$home"
 mkdir -p "$home/source" "$home/target/release/deps"
 git archive "$commit" | tar -x -C "$home/source"

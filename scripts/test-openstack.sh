@@ -29,8 +29,8 @@ if [ "${OS_PASSWORD:-}" != secret ] || [ -z "${OS_AUTH_URL:-}" ]; then
   exit $status
 fi
 "$cargo" build "${all[@]}" -p anneal-openstack-fake --bin openstack-fake || exit
-coproc stand_in { exec "${CARGO_TARGET_DIR:-target}/debug/openstack-fake"; }
-trap 'kill "$stand_in_PID" 2>/dev/null' EXIT
-read -r url <&"${stand_in[0]}"
+coproc fake_cloud { exec "${CARGO_TARGET_DIR:-target}/debug/openstack-fake"; }
+trap 'kill "$fake_cloud_PID" 2>/dev/null' EXIT
+read -r url <&"${fake_cloud[0]}"
 python3 tests/openstack/compare/compare.py "$url" || status=1
 exit $status

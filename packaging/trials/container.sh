@@ -7,28 +7,28 @@ set -euo pipefail
 cd "$(dirname "$0")/../.."
 
 image=$(TAG=anneal-trial:$$ scripts/container.sh "$1")
-gone() {
+clean_up() {
   [ -z "${settings:-}" ] || rm -f "$settings"
   [ -z "${files:-}" ] || podman image unmount "$image" >/dev/null
   [ -z "${container:-}" ] || podman rm --force --volumes "$container" >/dev/null
   podman rmi --force "$image" >/dev/null
 }
-trap gone EXIT
-if ! why=$(podman run --rm --network none "$image" version 2>&1); then
-  echo "   podman cannot run containers here (${why##*$'\n'}); running the member in a chroot of the image instead"
+trap clean_up EXIT
+if ! error=$(podman run --rm --network none "$image" version 2>&1); then
+  echo "   podman cannot run containers here (${error##*$'\n'}); running the member in a chroot of the image instead"
   files=$(podman image mount "$image")
   settings=$(mktemp)
-  said() { podman image inspect --format "$1" "$image"; }
+  inspect() { podman image inspect --format "$1" "$image"; }
   {
-    echo "user=$(said '{{.Config.User}}') directory=$(said '{{.Config.WorkingDir}}')"
-    echo "start='$(said '{{join .Config.Entrypoint " "}} {{join .Config.Cmd " "}}')'"
+    echo "user=$(inspect '{{.Config.User}}') directory=$(inspect '{{.Config.WorkingDir}}')"
+    echo "start='$(inspect '{{join .Config.Entrypoint " "}} {{join .Config.Cmd " "}}')'"
     # Drop the first word, which is the health check's type (`CMD`).
-    echo "health='$(said '{{join .Config.Healthcheck.Test " "}}' | cut -d' ' -f2-)'"
-    echo "variables=($(said '{{join .Config.Env " "}}'))"
+    echo "health='$(inspect '{{join .Config.Healthcheck.Test " "}}' | cut -d' ' -f2-)'"
+    echo "variables=($(inspect '{{join .Config.Env " "}}'))"
     printf 'trial() {\n  cat <<"TRIAL"\n%s\nTRIAL\n}\n' "$(cat packaging/trials/member.sh)"
   } >"$settings"
   unshare --mount --pid --fork --net --mount-proc --kill-child \
-    packaging/trials/apart.sh "$files" packaging/trials/image.sh "$settings" </dev/null
+    packaging/trials/unshare.sh "$files" packaging/trials/image.sh "$settings" </dev/null
   exit
 fi
 

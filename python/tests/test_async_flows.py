@@ -25,7 +25,7 @@ def run(main: Any) -> Any:
 
 def test_no_blocking_request_runs_on_the_event_loop(monkeypatch: pytest.MonkeyPatch) -> None:
     threads = set()
-    for method in ("ask", "ask_for_all", "submit", "send_for_all"):
+    for method in ("call", "call_server_streaming", "submit", "call_bidirectional"):
         original = getattr(anneal.Cluster, method)
 
         def record(*arguments: Any, send: Any = original) -> Any:

@@ -237,7 +237,7 @@ def test_drift_adds_items_but_only_a_run_removes_them(anneal_member: Any) -> Non
 
     run()
     inbox[0] = "b"
-    anneal_member.cluster.ask("/anneal.v1.Stacks/Check", api.StackVerbRequest(request_id=request_id(), name="job"))
+    anneal_member.cluster.call("/anneal.v1.Stacks/Check", api.StackVerbRequest(request_id=request_id(), name="job"))
     wait_until(lambda: "+b" in JOURNAL, "the new item")
     anneal.attach("job").wait(TIMEOUT_SECONDS)
     assert effects() == ["+a", "+b"]

@@ -210,12 +210,12 @@ class Scripts(unittest.TestCase):
             @anneal.step
             def last():
                 threading.main_thread().join()
-                print("said")
+                print("printed")
                 raise ValueError
             with anneal.flow("loud"): last()
             """
         outcome = run(write_script("loud", body), PYTHONUNBUFFERED="")
-        assert (outcome.returncode, outcome.stdout) == (1, "said\n"), outcome
+        assert (outcome.returncode, outcome.stdout) == (1, "printed\n"), outcome
 
     def test_unresolvable_type_hint_is_ignored(self) -> None:
         body = """
@@ -633,6 +633,12 @@ class Aliases(unittest.TestCase):
                 flow.wait(TIMEOUT_SECONDS)
             wait_for_entry(f"removed {method}")
 
+    def test_made_records_and_returns_partial_result(self) -> None:
+        from anneal._wire import work
+
+        ctx = anneal.Context(work.Call(), print)
+        assert ctx.made(result=1) == ctx.partial_result == 1
+
     def test_half_made_sets_partial_result(self) -> None:
         from anneal._wire import work
 
@@ -648,13 +654,14 @@ class Aliases(unittest.TestCase):
         assert policies == [1, 1, 2]
 
     def test_step_is_stateful_unless_declared_otherwise(self) -> None:
-        assert not anneal.step(name="state::kept")(identity).told().stateless
-        assert anneal.step(name="state::none", stateful=False)(identity).told().stateless
+        assert not anneal.step(name="state::kept")(identity).declaration().stateless
+        assert anneal.step(name="state::none", stateful=False)(identity).declaration().stateless
 
     def test_step_options_accept_both_names(self) -> None:
         for options in ({"concurrency": 2, "previous_names": "old::name"}, {"at_a_time": 2, "former": "old::name"}):
             step = anneal.step(name="aliases::step", **options)(identity)
-            assert step.concurrency == step.at_a_time == step.told().calls_at_a_time == 2
+            assert step.concurrency == step.at_a_time == step.declaration().calls_at_a_time == 2
+            assert step.told() == step.declaration()
             assert step.previous_names == step.former == ("old::name",)
             step.at_a_time, step.former = 3, ()
             assert (step.concurrency, step.previous_names) == (3, ())

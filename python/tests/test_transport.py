@@ -70,7 +70,7 @@ def test_error_keeps_a_long_message_and_its_reason() -> None:
         context.abort(grpc.StatusCode.INVALID_ARGUMENT, message)
 
     with fake_member({EXPORT: reject}) as cluster, pytest.raises(anneal.ClusterError) as raised:
-        cluster.ask(EXPORT, api.StackRef())
+        cluster.call(EXPORT, api.StackRef())
     assert (str(raised.value), raised.value.reason) == (message, "too_large")
 
 
@@ -102,6 +102,26 @@ def test_submissions_share_a_status_request(monkeypatch: pytest.MonkeyPatch) -> 
     assert calls == [STATUS, SUBMIT, SUBMIT, SUBMIT]
 
 
+def test_cluster_methods_accept_both_names() -> None:
+    request, status = api.MembersRequest(), api.ClusterStatus(leader=7)
+    with fake_member({STATUS: lambda *_: iter([status.SerializeToString()])}) as cluster:
+        assert cluster.call(STATUS, request, timeout=1) == cluster.ask(STATUS, request, patience=1) == status
+        assert cluster.call_server_streaming(STATUS, request) == cluster.ask_for_all(STATUS, request) == [status]
+        assert cluster.call_bidirectional(STATUS, [request]) == cluster.send_for_all(STATUS, [request]) == [status]
+        assert list(cluster.stream(STATUS, requests=[request])) == list(cluster.converse(STATUS, said=[request])) == [status]
+
+
+@pytest.mark.parametrize("method", ["switch_endpoint", "go_elsewhere"])
+def test_switching_endpoints_selects_the_next_member(method: str) -> None:
+    with (
+        fake_member({}) as first,
+        fake_member({STATUS: lambda *_: iter([b""])}) as second,
+        contextlib.closing(anneal.Cluster(first.endpoints + second.endpoints)) as cluster,
+    ):
+        getattr(cluster, method)()
+        assert cluster.call(STATUS, api.MembersRequest()) == api.ClusterStatus()
+
+
 def test_connection_uses_an_http_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
     with fake_member({STATUS: lambda *_: iter([b""])}) as cluster, socket.create_server(("127.0.0.1", 0)) as proxy:
         monkeypatch.setenv("grpc_proxy", f"http://127.0.0.1:{proxy.getsockname()[1]}")
@@ -109,7 +129,7 @@ def test_connection_uses_an_http_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
         proxy.settimeout(TIMEOUT_SECONDS)
         (address,) = cluster.endpoints
         with ThreadPoolExecutor(1) as pool:
-            reply = pool.submit(cluster.ask, STATUS, api.MembersRequest())
+            reply = pool.submit(cluster.call, STATUS, api.MembersRequest())
             with proxy.accept()[0] as client, socket.create_connection(tuple(address.split(":"))) as member:
                 assert client.recv(4096).startswith(f"CONNECT {address} ".encode())
                 client.sendall(b"HTTP/1.1 200 OK\r\n\r\n")
@@ -120,13 +140,13 @@ def test_connection_uses_an_http_proxy(monkeypatch: pytest.MonkeyPatch) -> None:
 
 
 def test_client_survives_a_frozen_member_and_its_restart(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    async def ask_concurrently() -> list[Any]:
-        return await asyncio.gather(*(cluster.ask_async(STATUS, request, TIMEOUT_SECONDS) for _ in range(300)))
+    async def call_concurrently() -> list[Any]:
+        return await asyncio.gather(*(cluster.call_async(STATUS, request, TIMEOUT_SECONDS) for _ in range(300)))
 
     request = api.MembersRequest(local=True)
     monkeypatch.setattr(_http2, "_PING_INTERVAL_SECONDS", 0.3)
     with private_member(tmp_path) as address, contextlib.closing(anneal.Cluster([address])) as cluster:
-        member, pid = cluster.ask(STATUS, request).answered_by, member_pid(tmp_path)
+        member, pid = cluster.call(STATUS, request).answered_by, member_pid(tmp_path)
         os.kill(pid, signal.SIGSTOP)
         try:
             for seconds, error in ((0.05, "did not respond in time|stopped responding"), (TIMEOUT_SECONDS, "stopped responding")):
@@ -135,10 +155,10 @@ def test_client_survives_a_frozen_member_and_its_restart(tmp_path: Path, monkeyp
         finally:
             os.kill(pid, signal.SIGKILL)
         monkeypatch.undo()
-        assert {reply.answered_by for reply in asyncio.run(ask_concurrently())} == {member}
+        assert {reply.answered_by for reply in asyncio.run(call_concurrently())} == {member}
     assert not processes_using(tmp_path)
     with pytest.raises(anneal.ClusterError, match="is closed"):
-        cluster.ask(STATUS, request)
+        cluster.call(STATUS, request)
 
 
 def test_tls_authenticates_both_sides_and_carries_large_messages(sandbox: Sandbox, monkeypatch: pytest.MonkeyPatch) -> None:
@@ -148,7 +168,7 @@ def test_tls_authenticates_both_sides_and_carries_large_messages(sandbox: Sandbo
 
     def user(endpoint: str) -> str:
         with contextlib.closing(anneal.Cluster([endpoint])) as cluster:
-            return cluster.ask("/anneal.v1.Access/WhoAmI", api.WhoAmIRequest(), 0).name
+            return cluster.call("/anneal.v1.Access/WhoAmI", api.WhoAmIRequest(), 0).name
 
     for command in ("ca", "member localhost", "client deployer --role admin"):
         sandbox.run("tls", *command.split(), executable=find_binary())

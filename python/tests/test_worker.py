@@ -126,3 +126,26 @@ def test_resume_without_steps_is_rejected(sandbox: Sandbox) -> None:
 def test_str_parameter_reports_the_type_that_it_received(value: object, found: str) -> None:
     with pytest.raises((TypeError, anneal.AnnealError), match=f"expected str, found {found}"):
         run_flow("text", run_cell("@anneal.step\ndef cell(text: str): pass"), value)
+
+
+@pytest.mark.usefixtures("anneal_member")
+@pytest.mark.parametrize("keyword", ["timeout", "patience"])
+def test_worker_timeout_accepts_both_names(keyword: str) -> None:
+    started, release = threading.Event(), threading.Event()
+    source = "@anneal.step\ndef cell(): started.set(); return release.wait(seconds)"
+    step = run_cell(source, started=started, release=release, seconds=TIMEOUT_SECONDS)
+    with anneal.worker([step]).ready(**{keyword: TIMEOUT_SECONDS}) as worker:
+        with anneal.flow("slow", work=False) as flow:
+            result = step()
+        assert started.wait(TIMEOUT_SECONDS)
+        worker.close(**{keyword: 0})
+        release.set()
+        assert flow.wait(TIMEOUT_SECONDS)[result], "`close` waited for the step"
+
+
+@pytest.mark.usefixtures("anneal_member")
+def test_worker_timeout_with_its_alias_is_rejected() -> None:
+    with anneal.worker([run_cell("@anneal.step\ndef cell(): pass")]) as worker:
+        for method in (worker.ready, worker.close):
+            with pytest.raises(TypeError, match="got both 'timeout' and its alias"):
+                method(1, timeout=2)

@@ -23,9 +23,9 @@ parameters:
   greeting: {type: string, default: hello}
 resources:
   secret: {type: OS::Heat::RandomString, properties: {length: {get_param: length}}}
-  said: {type: OS::Heat::Value, properties: {value: {get_param: greeting}}, depends_on: secret}
+  greeting: {type: OS::Heat::Value, properties: {value: {get_param: greeting}}, depends_on: secret}
 outputs:
-  said: {description: what was said, value: {get_attr: [said, value]}}
+  greeting: {description: the greeting, value: {get_attr: [greeting, value]}}
   length: {value: {get_param: length}}
 """
 ENVIRONMENT = "parameters: {length: 12}\n"
@@ -41,11 +41,11 @@ INNER = """
 heat_template_version: 2021-04-16
 parameters: {greeting: {type: string}}
 resources:
-  said:
+  greeting:
     type: OS::Heat::Value
     properties: {value: {list_join: [" from ", [{get_param: greeting}, {get_param: "OS::stack_name"}]]}}
 outputs:
-  said: {value: {get_attr: [said, value]}}
+  greeting: {value: {get_attr: [greeting, value]}}
 """
 OUTER = """
 heat_template_version: 2021-04-16
@@ -54,7 +54,7 @@ resources:
     type: OS::Heat::Stack
     properties: {template: {get_file: i.yaml}, parameters: {greeting: hello}}
 outputs:
-  said: {value: {get_attr: [inner, outputs, said]}}
+  greeting: {value: {get_attr: [inner, outputs, greeting]}}
 """
 PAGE = """
 heat_template_version: 2021-04-16
@@ -88,7 +88,7 @@ Resources:
   Word: {Type: OS::Heat::RandomString, Properties: {length: {Ref: Size}}}
 """
 HOOKED = """
-resource_registry: {resources: {said: {hooks: pre-create}}}
+resource_registry: {resources: {greeting: {hooks: pre-create}}}
 """
 INVALID = """
 heat_template_version: 2021-04-16
@@ -209,14 +209,14 @@ def check_create(client, files):
 
 def check_show(client):
     outputs = client.json("stack", "output", "list", "web")
-    assert_equal(sorted(it["output_key"] for it in outputs), ["length", "said"])
-    assert_equal(client.json("stack", "output", "show", "web", "said")["output_value"], "hello")
+    assert_equal(sorted(it["output_key"] for it in outputs), ["greeting", "length"])
+    assert_equal(client.json("stack", "output", "show", "web", "greeting")["output_value"], "hello")
     resources = client.json("stack", "resource", "list", "web")
-    assert_equal(sorted(it["resource_name"] for it in resources), ["said", "secret"])
+    assert_equal(sorted(it["resource_name"] for it in resources), ["greeting", "secret"])
     assert_equal({it["resource_status"] for it in resources}, {"CREATE_COMPLETE"})
     secret = client.json("stack", "resource", "show", "web", "secret")
     assert_equal(len(secret["attributes"]["value"]), 12)
-    assert_equal(secret["required_by"], ["said"])
+    assert_equal(secret["required_by"], ["greeting"])
     events = client.json("stack", "event", "list", "web")
     states = [(it["resource_name"], it["resource_status"]) for it in events]
     for expected in [("web", "CREATE_IN_PROGRESS"), ("secret", "CREATE_COMPLETE"), ("web", "CREATE_COMPLETE")]:
@@ -244,7 +244,7 @@ def check_hooks(client, files):
     waiting = until(lambda: client.json("stack", "hook", "poll", "careful"))
     assert_equal([it["Resource Status Reason"] for it in waiting], ["CREATE paused until Hook pre-create is cleared"])
     assert_equal([it["Resource Status"] for it in waiting], ["INIT_COMPLETE"])
-    client.text("stack", "hook", "clear", "careful", "said")
+    client.text("stack", "hook", "clear", "careful", "greeting")
     until(lambda: client.json("stack", "show", "careful")["stack_status"] == "CREATE_COMPLETE")
     reasons = [it["resource_status_reason"] for it in client.json("stack", "event", "list", "careful")]
     assert "Hook pre-create is cleared" in reasons, reasons
@@ -278,14 +278,14 @@ def check_update(client, files):
         "stack", "update", "--existing", "--parameter", "greeting=hi", "--wait", "web"
     )
     assert_equal(shown["stack_status"], "UPDATE_COMPLETE")
-    assert_equal(client.json("stack", "output", "show", "web", "said")["output_value"], "hi")
+    assert_equal(client.json("stack", "output", "show", "web", "greeting")["output_value"], "hi")
     assert_equal(client.json("stack", "output", "show", "web", "length")["output_value"], 12)
     # A new template may omit a parameter that was set earlier.
     less = files["dir"] / "less.yaml"
     less.write_text("heat_template_version: 2021-04-16\nresources: {}\n")
     client.text("stack", "update", "--existing", "-t", str(less), "--wait", "web")
     client.json("stack", "update", "-t", files["t"], "--wait", "web")
-    assert_equal(client.json("stack", "output", "show", "web", "said")["output_value"], "hello")
+    assert_equal(client.json("stack", "output", "show", "web", "greeting")["output_value"], "hello")
     assert_equal(client.json("stack", "output", "show", "web", "length")["output_value"], 8)
     client.text("stack", "update", "-t", files["t"], "--tags", "one,two", "--wait", "web")
     assert_equal([it["Stack Name"] for it in client.json("stack", "list", "--tags", "one")], ["web"])
@@ -316,7 +316,7 @@ def check_actions(client):
     assert_equal([it["name"] for it in client.json("stack", "snapshot", "list", "web")], ["first"])
     assert_equal(client.json("stack", "show", "web")["stack_status"], "SNAPSHOT_COMPLETE")
     details = client.json("stack", "snapshot", "show", "web", snapshot["ID"])["snapshot"]
-    assert_equal((details["status"], details["data"]["resources"]["said"]["type"]), ("COMPLETE", "OS::Heat::Value"))
+    assert_equal((details["status"], details["data"]["resources"]["greeting"]["type"]), ("COMPLETE", "OS::Heat::Value"))
     client.text("stack", "snapshot", "restore", "web", snapshot["ID"])
     client.text("stack", "snapshot", "delete", "-y", "web", snapshot["ID"])
     client.text("stack", "failures", "list", "web")
@@ -418,11 +418,11 @@ def check_deployment(client, files):
 def check_stack_resource(client, files):
     """Check that an `OS::Heat::Stack` resource appears as a stack with its own template."""
     client.text("stack", "create", "-t", files["o"], "--wait", "--poll", "1", "outer")
-    assert_equal(client.json("stack", "output", "show", "outer", "said")["output_value"], "hello from outer-inner")
+    assert_equal(client.json("stack", "output", "show", "outer", "greeting")["output_value"], "hello from outer-inner")
     [inner] = client.json("stack", "resource", "list", "outer")
     assert_equal(inner["resource_type"], "OS::Heat::Stack")
     template = client.json("stack", "template", "show", inner["physical_resource_id"])
-    assert_equal(template["resources"]["said"]["type"], "OS::Heat::Value")
+    assert_equal(template["resources"]["greeting"]["type"], "OS::Heat::Value")
     client.text("stack", "delete", "-y", "--wait", "outer")
 
 

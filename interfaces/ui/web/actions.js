@@ -79,8 +79,8 @@ async function retryFailed({ namespace, name, counts }) {
 }
 
 /**
- * Pauses the stack first even if the user chooses to roll back, because the progress of the change would make
- * the rollback's plan stale.
+ * Opens the dialog that cancels a change. The stack is paused even if the user chooses to roll back, because
+ * a change that kept running would make the rollback plan stale.
  * @param {Stack} stack
  * @param {(method: string) => Promise<unknown>} send
  */

@@ -19,8 +19,8 @@ const TRANSIENT_CODES = [1, 2, 4, 13, Code.UNAVAILABLE];
 const JSON_LINES = "application/x-ndjson";
 
 /**
- * `localStorage` key for the session key. A session needs both this key, which only this origin can read, and
- * a cookie.
+ * Name of the `localStorage` entry that holds the session key. A request needs both the session cookie and
+ * the session key, which only this origin can read.
  */
 export const SESSION_KEY = "key";
 
@@ -46,7 +46,7 @@ const LONG_RUNNING = [
   "Reviews/Create",
   "Reviews/Apply",
 ];
-/** Streaming methods of which `call` needs only the first message. See `picture.js`. */
+/** Streaming methods of which `call` needs only the first message. See `graph_tab.js`. */
 const FIRST_MESSAGE_ONLY = ["Stacks/Overview"];
 
 /** How long to keep retrying a write whose outcome is unknown. */

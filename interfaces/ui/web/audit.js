@@ -2,9 +2,9 @@
 
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
+import { clock, name, displayLabel } from "./format.js";
 import { toStack } from "./route.js";
 import { ownNamespaces } from "./session.js";
-import { clock, name, displayLabel } from "./words.js";
 
 /** @typedef {import("./types.js").AuditEntry} AuditEntry */
 

@@ -206,7 +206,7 @@ function form(existing, signal) {
       showProblems(plan.summary.warnings);
       const apply = el(
         "button",
-        { type: "button", class: plan.destructive > 0 ? "grave" : "main", click: submit },
+        { type: "button", class: plan.destructive > 0 ? "destructive" : "main", click: submit },
         existing ? "Apply plan" : "Create stack",
       );
       render(

@@ -1,8 +1,8 @@
 // Renders planned changes per resource, with the old and new value of each property.
 
 import { el, svg } from "./dom.js";
+import { name, number, displayLabel, parse, value, resourceName } from "./format.js";
 import { renderDiff } from "./lines.js";
-import { name, number, displayLabel, parse, value, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").PropertyChange} PropertyChange */
 /** @typedef {import("./types.js").PreviewResource} PreviewResource */
@@ -31,7 +31,7 @@ const MAX_LISTED = 500;
 export const actionIcon = (action) =>
   svg(
     "svg",
-    { class: `sign does-${action}`, viewBox: "0 0 16 16", "aria-hidden": "true" },
+    { class: `sign action-${action}`, viewBox: "0 0 16 16", "aria-hidden": "true" },
     svg("path", { d: ICON_PATHS[action] ?? ICON_PATHS.update }),
   );
 
@@ -78,7 +78,7 @@ function heading(change) {
   const { action, may_be_replaced, may_be_deleted, delete_replaced, stateful, drifted } = change;
   return [
     actionIcon(action),
-    el("strong", { class: `does-${action}` }, displayLabel(action)),
+    el("strong", { class: `action-${action}` }, displayLabel(action)),
     " ",
     resourceName(change.name),
     " ",
@@ -127,7 +127,7 @@ function item(change, creations) {
  */
 function plannedText({ after, unknown, unknown_paths = [] }) {
   if (!unknown) return value(after);
-  // Without paths, the unknown parts cannot be told apart from real nulls.
+  // Without paths, unknown parts are indistinguishable from real nulls.
   if (after === "" || unknown_paths.length === 0 || unknown_paths.includes("")) return UNKNOWN;
   const tree = parse(after);
   // A marker that does not occur in the value, so that only the placeholders lose their quotes.

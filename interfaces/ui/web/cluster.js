@@ -4,12 +4,12 @@ import { call, mutate } from "./api.js";
 import { audit } from "./audit.js";
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
+import { count, number, displayLabel, time } from "./format.js";
 import { poll } from "./live.js";
 import { perform, errorView } from "./notice.js";
 import { icon } from "./phases.js";
 import { rates } from "./rates.js";
 import { hasRole } from "./session.js";
-import { count, number, displayLabel, time } from "./words.js";
 
 /** @typedef {import("./types.js").ClusterStatus} ClusterStatus */
 /** @typedef {import("./types.js").Member} Member */
@@ -119,7 +119,7 @@ function summary(status, members) {
     status.paused
       ? el(
           "div",
-          { class: "whole" },
+          { class: "callout" },
           "The cluster is paused. No resources are being created, updated or deleted. ",
           hasRole("admin")
             ? actionButton("Resume", "Cluster/Resume", (request_id) => ({ request_id }), "Cluster resumed.")

@@ -74,7 +74,7 @@ export function confirmDialog({ title, body, verb, isDestructive, type, isWide, 
 
   function updateButton() {
     render(confirmButton, button.verb);
-    confirmButton.className = button.isDestructive ? "grave" : "main";
+    confirmButton.className = button.isDestructive ? "destructive" : "main";
     confirmButton.disabled =
       isRunning || !button.isEnabled || (type !== undefined && confirmInput.value !== type);
   }

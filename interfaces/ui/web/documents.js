@@ -1,8 +1,8 @@
 // Tabbed editor for the documents of a submission: the template, environments and included files.
 
-import { editor } from "./editor.js";
 import { el, render } from "./dom.js";
-import { name } from "./words.js";
+import { editor } from "./editor.js";
+import { name } from "./format.js";
 
 /** @typedef {import("./types.js").Problem} Problem */
 /** @typedef {import("./submission.js").Text} Text */
@@ -130,7 +130,7 @@ export function documents(edited) {
               "span",
               { class: "many is-failed" },
               `${errorCount}`,
-              el("span", { class: "unseen" }, " problems"),
+              el("span", { class: "visually-hidden" }, " problems"),
             )
           : null,
       );

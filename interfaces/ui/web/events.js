@@ -3,10 +3,10 @@
 import { withAddresses } from "./address.js";
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
+import { clock, displayLabel, resourceName } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { toResource } from "./route.js";
-import { clock, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").StackEvent} StackEvent */
 /** @typedef {{namespace: string, name: string}} Ref */

@@ -3,10 +3,10 @@
 
 import { addressLabels, withAddresses } from "./address.js";
 import { el, render, svg } from "./dom.js";
+import { name, number, displayLabel, resourceName } from "./format.js";
 import { BOX_HEIGHT, layout, transitiveReduction, edgeRouter } from "./layout.js";
 import { bar, describeCounts, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
-import { name, number, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").Overview} Overview */
 /** @typedef {import("./types.js").OverviewNode} OverviewNode */
@@ -82,7 +82,7 @@ export function graph(stack, signal) {
             ...content(node),
             el(
               "span",
-              { class: "unseen" },
+              { class: "visually-hidden" },
               node.drifted > 0 && "drifted, ",
               accessibleDescription(node, requires[at]),
             ),
@@ -122,8 +122,8 @@ export function graph(stack, signal) {
   }
 
   /**
-   * Returns the index of the selected resource's node, or -1. Only `notable` maps a group member to its
-   * folded node.
+   * Returns the index of the selected resource's node, or -1. A resource inside a folded (collapsed) group is
+   * found only if `overview.notable` lists the resource.
    */
   function selectedNode() {
     if (!overview || !selected) return -1;

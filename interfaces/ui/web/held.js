@@ -4,12 +4,12 @@ import { call, CallError, Code, mutate } from "./api.js";
 import { actionIcon } from "./changes.js";
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
+import { count, number, resourceName } from "./format.js";
 import { poll } from "./live.js";
 import { errorView, notice } from "./notice.js";
 import { badge } from "./phases.js";
 import { toResource } from "./route.js";
 import { hasRole } from "./session.js";
-import { count, number, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").HeldAction} HeldAction */
 /** @typedef {import("./types.js").Stack} Stack */
@@ -128,7 +128,7 @@ function describe(held, subject) {
       "span",
       { class: "line" },
       actionIcon(held.action),
-      el("strong", { class: `does-${held.action}` }, held.action),
+      el("strong", { class: `action-${held.action}` }, held.action),
       subject,
       el("span", { class: "kind" }, held.type),
     ),

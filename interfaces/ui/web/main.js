@@ -155,7 +155,7 @@ function watchAlarms() {
       "span",
       { class: "alarm" },
       alarmCount,
-      el("span", { class: "unseen" }, alarmCount === 1 ? " alarm" : " alarms"),
+      el("span", { class: "visually-hidden" }, alarmCount === 1 ? " alarm" : " alarms"),
     );
     render(link, "Cluster", alarmCount > 0 ? alarmBadge : null);
     return ALARM_POLL_INTERVAL_MS;

@@ -61,7 +61,7 @@ export function errorView(error) {
   const advice = code === Code.FORBIDDEN && !isPolicy && "Ask an administrator for a token with the required role.";
   return el(
     "div",
-    { class: "refusal", role: "alert" },
+    { class: "load-error", role: "alert" },
     el("p", {}, errorMessage(error)),
     advice ? el("p", { class: "hint" }, advice) : null,
   );

@@ -2,11 +2,11 @@
 
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
+import { duration, name, output as renderOutput, displayLabel, value } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { hasRole } from "./session.js";
 import { downloadText } from "./submission.js";
-import { duration, name, output as renderOutput, displayLabel, value } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 
@@ -33,7 +33,7 @@ export function outputsView({ ref, signal }) {
     retry(signal, async () => {
       const request = { ...ref, show_secrets };
       const stack = await call("Stacks/Show", request, signal);
-      // A configuration has its own tab.
+      // A Terraform configuration is shown in the Source tab instead.
       template.hidden = Boolean(stack.language);
       // A late response must not reveal secrets that the user has hidden in the meantime.
       if (request.show_secrets === show_secrets) render(values, ...tables(stack));

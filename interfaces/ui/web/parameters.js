@@ -1,7 +1,7 @@
 // Input fields for a template's parameters.
 
 import { el, render } from "./dom.js";
-import { name, value } from "./words.js";
+import { name, value } from "./format.js";
 
 /** @typedef {import("./types.js").ParameterValue} ParameterValue */
 /** @typedef {{name: string, description: string, fallback: string, hidden: boolean}} ParameterDeclaration */

@@ -1,7 +1,7 @@
 // Renders phases and statuses. Each has an icon and a label, so that colour is never the only cue.
 
 import { el, svg } from "./dom.js";
-import { number, displayLabel } from "./words.js";
+import { number, displayLabel } from "./format.js";
 
 /** @typedef {import("./types.js").Phase} Phase */
 /** @typedef {import("./types.js").Counts} Counts */

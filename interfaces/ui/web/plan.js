@@ -2,7 +2,7 @@
 
 import { changes, destruction } from "./changes.js";
 import { el } from "./dom.js";
-import { count, name, number, displayLabel, time, resourceName } from "./words.js";
+import { count, name, number, displayLabel, time, resourceName } from "./format.js";
 
 /** @typedef {import("./planning.js").Plan} Plan */
 /** @typedef {import("./types.js").PreviewSummary} PreviewSummary */
@@ -90,7 +90,7 @@ function unknownGroups(groups) {
   if (groups.length === 0) return null;
   return el(
     "p",
-    { class: "whole" },
+    { class: "callout" },
     "The members of ",
     ...groups.slice(0, MAX_NAMED).flatMap((it, at) => [at > 0 && ", ", name(it)]),
     groups.length > MAX_NAMED ? ` and ${count(groups.length - MAX_NAMED, "other group")}` : null,

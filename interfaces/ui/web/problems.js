@@ -1,12 +1,13 @@
 // Lists template errors and warnings, each with a link to its source line.
 
 import { el } from "./dom.js";
-import { name } from "./words.js";
+import { name } from "./format.js";
 
 /** @typedef {import("./types.js").Problem} Problem */
 
 /**
- * The member's text for a missing parameter names a flag of the CLI, which does not apply here.
+ * Returns the message to display. The member's message for a missing parameter suggests a CLI flag, so the UI
+ * substitutes its own advice.
  * @param {Problem} problem
  */
 const messageOf = (problem) =>

@@ -1,8 +1,8 @@
 // Cluster throughput over the last hour.
 
 import { el, svg } from "./dom.js";
+import { count, duration, number } from "./format.js";
 import { badge } from "./phases.js";
-import { count, duration, number } from "./words.js";
 
 /** Chart height in SVG units. */
 const HEIGHT = 40;

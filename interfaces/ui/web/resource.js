@@ -2,17 +2,17 @@
 
 import { isReserved } from "./address.js";
 import { call, CallError, Code } from "./api.js";
+import { blockerChain, renderResourceBlockers } from "./blockers.js";
 import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
 import { history } from "./events.js";
+import { name, number, parse, displayLabel, secret, time, value, resourceName } from "./format.js";
 import { poll } from "./live.js";
 import { log } from "./log.js";
 import { errorView } from "./notice.js";
 import { badge, PHASE_DESCRIPTIONS } from "./phases.js";
 import { resourceActions } from "./resource_actions.js";
 import { toResource, toStack } from "./route.js";
-import { name, number, parse, displayLabel, secret, time, value, resourceName } from "./words.js";
-import { blockerChain, renderResourceBlockers } from "./why.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
 /** @typedef {import("./types.js").Difference} Difference */
@@ -86,7 +86,7 @@ export function resourcePanel(stack, resource, differences, signal) {
   function handleNotFound(error) {
     if (!(error instanceof CallError && error.code === Code.NOT_FOUND)) throw error;
     const message = isKnown ? "This resource is no longer in the stack." : "Resource not found.";
-    render(top, el("p", { class: "whole", role: "status" }, message));
+    render(top, el("p", { class: "callout", role: "status" }, message));
     render(rest);
     return SETTLED_POLL_MS;
   }
@@ -150,7 +150,7 @@ function renderSummary(details, isChecked) {
     ),
     details.description ? el("p", {}, details.description) : null,
     details.phase === "settled" && details.reason && !(isChecked && details.differences.length > 0)
-      ? el("p", { class: "why is-on_hold" }, details.reason)
+      ? el("p", { class: "blocker is-on_hold" }, details.reason)
       : null,
     el(
       "dl",
@@ -160,7 +160,7 @@ function renderSummary(details, isChecked) {
     ...details.deposed.map((old) =>
       el(
         "p",
-        { class: "whole", "data-key": `old ${old.instance}` },
+        { class: "callout", "data-key": `old ${old.instance}` },
         `The replaced instance still exists (${old.physical_id || `instance ${old.instance}`}): ${old.reason}`,
       ),
     ),

@@ -103,7 +103,7 @@ function resolve(name, physicalId, send) {
  * @param {(method: string, more: object) => Promise<unknown>} send
  */
 function signal(name, send) {
-  const json = el("textarea", { id: "told", rows: 4, spellcheck: "false" }, '{"status": "SUCCESS"}');
+  const json = el("textarea", { id: "signal-payload", rows: 4, spellcheck: "false" }, '{"status": "SUCCESS"}');
   confirmDialog({
     title: `Signal ${name}?`,
     body: [
@@ -112,7 +112,7 @@ function signal(name, send) {
         {},
         "Sends the signal on behalf of the external system, which unblocks resources that are waiting for it.",
       ),
-      el("label", { for: "told" }, "Payload (JSON object)"),
+      el("label", { for: "signal-payload" }, "Payload (JSON object)"),
       json,
     ],
     verb: "Send signal",

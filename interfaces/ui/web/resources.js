@@ -4,12 +4,12 @@ import { moduleOf, withAddresses } from "./address.js";
 import { call } from "./api.js";
 import { el, render } from "./dom.js";
 import { hasDrifted } from "./drift.js";
+import { count, number, displayLabel, resourceName } from "./format.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
 import { badge, PHASES } from "./phases.js";
 import { setQuery, toResource, toStack } from "./route.js";
 import { rows } from "./rows.js";
-import { count, number, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").Resource} Resource */
 /** @typedef {Resource | {module: string}} Row a resource, or the heading of a Terraform module */
@@ -21,7 +21,7 @@ const PAGE_SIZE = 300;
  * reload's duration.
  */
 const [MIN_RELOAD_MS, BACKOFF_FACTOR] = [1000, 5];
-/** Not a phase in the API, but users expect to find it in the phase filter. */
+/** An extra option of the phase filter. Users look for drift here, although the API has no such phase. */
 const DRIFTED = "drifted";
 
 /**
@@ -127,7 +127,7 @@ export function resourcesView({ ref, signal }) {
               resource.action && resource.phase === "in_flight" ? resource.action : undefined,
             ),
       ),
-      el("span", { class: "what" }, el("a", { href: toResource(ref, resource.name) }, label)),
+      el("span", { class: "row-title" }, el("a", { href: toResource(ref, resource.name) }, label)),
       el("span", { class: "kind" }, resource.type),
       el("span", { class: "last", title: reason }, reason || el("bdi", {}, resource.physical_id)),
     ];

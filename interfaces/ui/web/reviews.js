@@ -3,12 +3,12 @@
 import { call, errorMessage, mutate } from "./api.js";
 import { confirmDialog } from "./dialog.js";
 import { el, render } from "./dom.js";
+import { clock, name, time } from "./format.js";
 import { poll, retry } from "./live.js";
 import { errorView, notice } from "./notice.js";
 import { renderStoredPlan } from "./plan.js";
 import { navigate, toReview, toStack } from "./route.js";
 import { hasRole } from "./session.js";
-import { clock, name, time } from "./words.js";
 
 /**
  * @typedef {{id: string, namespace: string, stack: string, state: string, planned_by: string,

@@ -3,12 +3,12 @@
 import { call } from "./api.js";
 import { changes } from "./changes.js";
 import { el, render } from "./dom.js";
+import { pastTense, name, parse, time } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { planRollback } from "./plan_dialog.js";
 import { hasRole } from "./session.js";
 import { downloadText } from "./submission.js";
-import { pastTense, name, parse, time } from "./words.js";
 
 /** @typedef {import("./types.js").Revision} Revision */
 /** @typedef {import("./types.js").Stack} Stack */
@@ -68,7 +68,7 @@ export function revisionsView({ ref, signal }) {
         el("strong", {}, String(entry.revision)),
         el(
           "span",
-          { class: "what" },
+          { class: "row-title" },
           description,
           " ",
           time(entry.time_ms),

@@ -54,7 +54,7 @@ export function signInPage(message, onSignedIn) {
       "form",
       { submit },
       el("label", { for: "token" }, "Access token"),
-      el("div", { class: "together" }, token, el("button", { class: "main" }, "Sign in")),
+      el("div", { class: "input-group" }, token, el("button", { class: "main" }, "Sign in")),
       el(
         "p",
         { class: "hint" },

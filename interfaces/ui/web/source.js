@@ -1,10 +1,10 @@
 // The Source tab: the files of a Terraform configuration, grouped by module directory.
 
 import { el, render } from "./dom.js";
+import { name } from "./format.js";
 import { retry } from "./live.js";
 import { errorView } from "./notice.js";
 import { downloadText } from "./submission.js";
-import { name } from "./words.js";
 
 /** @typedef {{path: string, text: string}} File */
 

@@ -1,24 +1,24 @@
 // The stack page: header, status and tabs.
 
+import { actions, isPaused } from "./actions.js";
 import { withAddresses } from "./address.js";
 import { call, CallError, mutate, Code, errorMessage } from "./api.js";
-import { actions, isPaused } from "./actions.js";
 import { changeView } from "./change.js";
 import { el, render } from "./dom.js";
 import { eventsView } from "./events_view.js";
+import { count, pastTense, name, number, displayLabel, time } from "./format.js";
+import { graphView } from "./graph_tab.js";
 import { heldBadge, heldPanel } from "./held.js";
 import { retry } from "./live.js";
 import { notice, errorView } from "./notice.js";
 import { outputsView } from "./outputs.js";
 import { badge, bar, describeCounts } from "./phases.js";
-import { graphView } from "./picture.js";
 import { resourcesView } from "./resources.js";
 import { revisionsView } from "./revisions.js";
 import { toStack } from "./route.js";
 import { hasRole } from "./session.js";
 import { sourceView } from "./source.js";
 import { watch } from "./watch.js";
-import { count, pastTense, name, number, displayLabel, time } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").StackEvent} StackEvent */
@@ -75,7 +75,7 @@ export function stackPage(first, signal) {
   let requestedRevision = -1;
 
   const head = el("div", { class: "stack-head" });
-  const liveRegion = el("p", { class: "unseen", role: "status" });
+  const liveRegion = el("p", { class: "visually-hidden", role: "status" });
   const tabs = el("nav", { class: "tabs", "aria-label": `Views of ${ref.name}` });
   const body = el("div", { class: "body" });
   const held = heldPanel(ref, () => stack, signal);
@@ -235,7 +235,7 @@ export function stackPage(first, signal) {
 
   draw();
   open();
-  // The watch reports any error.
+  // Ignore errors here, because the stack's watch stream reports them.
   call("Stacks/Show", ref, signal).then(
     (shown) => (language = shown.language) && draw(),
     () => {},
@@ -315,7 +315,8 @@ function lastChange(stack, newest) {
 }
 
 /**
- * Describes how the stacks whose outputs this stack has read have changed, and how to catch up.
+ * Lists the upstream stacks that changed since this stack read their outputs, and explains how to update this
+ * stack.
  * @param {Stack} stack
  * @param {string} language
  */

@@ -4,6 +4,7 @@
 import { call } from "./api.js";
 import { authors } from "./authors.js";
 import { el, render } from "./dom.js";
+import { count, pastTense, name, number, time } from "./format.js";
 import { heldBadge } from "./held.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
@@ -11,7 +12,6 @@ import { badge, bar } from "./phases.js";
 import { setQuery, toStack } from "./route.js";
 import { rows } from "./rows.js";
 import { hasRole, ownNamespaces } from "./session.js";
-import { count, pastTense, name, number, time } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").AuditEntry} AuditEntry */
@@ -132,7 +132,7 @@ export function stacksPage(signal) {
       ),
       el(
         "span",
-        { class: "what" },
+        { class: "row-title" },
         el(
           "a",
           { href: toStack(stack) },
@@ -225,7 +225,7 @@ export function stacksPage(signal) {
   function listStatus(all, chosen) {
     if (!isFullyLoaded)
       return el("p", { class: "hint" }, all ? `${count(all, "stack")} loaded so far` : "Loading");
-    if (chosen > 0) return el("p", { class: "unseen" }, count(chosen, "stack"));
+    if (chosen > 0) return el("p", { class: "visually-hidden" }, count(chosen, "stack"));
     if (all > 0)
       return el(
         "p",

@@ -21,7 +21,7 @@ if TYPE_CHECKING:
 
     from ._steps import Step
 
-    # The default keeps a bare `Result` valid under strict type checking.
+    # `default=Any` lets users write `Result` without a type argument under strict type checking.
     T_co = typing_extensions.TypeVar("T_co", covariant=True, default=Any)
 else:
     T_co = TypeVar("T_co", covariant=True)
@@ -66,7 +66,8 @@ class Call:
         """Return the name and the value of the hidden parameter that holds a secret argument."""
         name = f"secret_{hashlib.sha256(f'{self.name}/{argument}'.encode()).hexdigest()[:12]}"
         data = self.encoded[argument]
-        # The previous value is hidden, so the parameter's name records whether the value has layout markers.
+        # The previous run's secret cannot be inspected here. The suffix `_typed` in the parameter's name therefore
+        # records whether the value was stored with markers for tuples and key order.
         typed = {"get_param": f"{name}_typed"}
         if isinstance(data, (list, dict)) and (self.previous or {}).get(argument) in (None, typed) and without_layout(data) != data:
             return typed["get_param"], data
@@ -86,7 +87,11 @@ class Call:
         return {name: {"get_param": self.parameter(name)} if self.is_hidden(name) else self._property(name) for name in self.encoded}
 
     def _property(self, name: str) -> Any:
-        """Return the expression for an argument. An unchanged argument keeps its form, so that the step is not replaced."""
+        """Return the template expression for an argument.
+
+        If the value is unchanged, reuse the previous run's expression, because a different expression would replace the
+        step.
+        """
         data = self.encoded[name]
         expression = to_template(data)
         if not self.previous or name not in self.previous:
@@ -95,11 +100,13 @@ class Call:
         new, old = from_template(expression), from_template(previous)
         if is_equivalent(new, old):
             if any(plain_index_references(previous)):
-                # A local worker receives these paths, and so does not depend on the request of `plain_index_paths`, which can fail.
+                # Pass the old-style indexes to the local worker through `result.path`. Otherwise the worker would rely
+                # on `plain_index_paths`, whose request to the cluster can fail.
                 for result in results_in(data):
                     result.path = with_plain_indexes(result.path)
             return previous
-        # For example, the program now passes a `Path` to a `Path` parameter, and previously passed the same string.
+        # The argument is also unchanged if the old value decodes to the new value. For example, a `Path` parameter
+        # received a string in the previous run, and now receives the equivalent `Path`.
         with contextlib.suppress(TypeError, ValueError):
             if is_equivalent(new, encode(self.step.decode_argument(name, old))):
                 return previous
@@ -126,7 +133,10 @@ def _label(value: Any, data: Any) -> str:
 
 
 class _Shadowing:
-    """Marks an attribute of `Result` that has the same name as a field of the result, to detect a mix-up."""
+    """Marks `Result.name` or `Result.path` when the step's return value has a field of the same name.
+
+    A user who passes such an attribute to a step probably meant the field.
+    """
 
 
 class _ShadowingName(_Shadowing, str):
@@ -163,7 +173,7 @@ class Result(Generic[T_co]):
 
     @property
     def ref(self) -> T_co:
-        """The same reference, which type checkers see as the value. Its attributes reference fields: `server.ref.name`."""
+        """The same reference, typed as the step's return value so that type checkers accept `server.ref.name`."""
         return cast("T_co", _Proxy(self))
 
     def resolve(self, data: Any) -> T_co:

@@ -30,13 +30,13 @@ _RETRY_TIMEOUT_SECONDS = 30.0
 _RETRY_DELAY_SECONDS = 0.2
 _UNARY_TIMEOUT_SECONDS = 10.0
 _STREAM_TIMEOUT_SECONDS = 60.0
-# Submissions reuse a member's status for this long, instead of doubling the number of calls.
+# How long a member's status is cached. Without the cache, every submission would need an extra status request.
 _STATUS_TTL_SECONDS = 1.0
 # The resolver would wrap a larger number around to another port.
 _MAX_PORT = 65_535
 _SUBMIT = "/anneal.v1.Stacks/Submit"
 _STATUS = "/anneal.v1.Cluster/Status"
-# The base revision that turns a submission into an inquiry about its request id.
+# A submission with this base revision changes no stack. It only fetches the stored response for its request id.
 _INQUIRY_BASE = 2**64 - 1
 # The transport's errors for a member that has died or stalled.
 _MEMBER_LOST_CODES = (grpc.StatusCode.UNAVAILABLE, grpc.StatusCode.UNKNOWN, grpc.StatusCode.DEADLINE_EXCEEDED)
@@ -44,7 +44,7 @@ T = TypeVar("T")
 
 
 class _MemberLostError(ClusterError):
-    """A member was lost while it compiled a submission, which may have crashed it."""
+    """A member stopped responding while compiling a submission. The submission may have crashed the member."""
 
 
 class Cluster:
@@ -71,16 +71,16 @@ class Cluster:
         self._is_closed = False
         _CLIENTS.add(self)
 
-    def ask(self, method: str, request: Any, patience: float = _RETRY_TIMEOUT_SECONDS) -> Any:
-        """Call a unary method by its path, retrying for up to `patience` seconds.
+    def call(self, method: str, request: Any, timeout: float = _RETRY_TIMEOUT_SECONDS) -> Any:
+        """Call a unary method by its path, retrying for up to `timeout` seconds.
 
         Retries are safe because mutating requests carry a request id.
         """
-        return self._try_each(lambda channel: _single(channel.call(method, [request], _UNARY_TIMEOUT_SECONDS)), patience)
+        return self._try_each(lambda channel: _single(channel.call(method, [request], _UNARY_TIMEOUT_SECONDS)), timeout)
 
-    async def ask_async(self, method: str, request: Any, patience: float = _RETRY_TIMEOUT_SECONDS) -> Any:
-        """Call a unary method like `ask`, without blocking the event loop."""
-        deadline = time.monotonic() + patience
+    async def call_async(self, method: str, request: Any, timeout: float = _RETRY_TIMEOUT_SECONDS) -> Any:
+        """Call a unary method like `call`, without blocking the event loop."""
+        deadline = time.monotonic() + timeout
         while True:
             index = self._current
             try:
@@ -89,7 +89,7 @@ class Cluster:
                 self._fail_over(index, error, deadline)
             await asyncio.sleep(_RETRY_DELAY_SECONDS)
 
-    def ask_for_all(self, method: str, request: Any) -> list[Any]:
+    def call_server_streaming(self, method: str, request: Any) -> list[Any]:
         """Call a server-streaming method and return all responses."""
         return self._try_each(lambda channel: list(channel.call(method, [request], _STREAM_TIMEOUT_SECONDS)))
 
@@ -107,14 +107,14 @@ class Cluster:
             return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
         except _MemberLostError as lost:
             try:
-                return self.ask(_SUBMIT, _inquiry(chunks[0]))
+                return self.call(_SUBMIT, _inquiry(chunks[0]))
             except ClusterError as rejection:
                 if rejection.reason != "stage_incomplete":
                     raise lost from None
         # Parts of the change are in the log, so the lost leader had finished compiling it.
         return self._try_once(lambda channel: self._stream(channel, _SUBMIT, chunks), is_forwarded=True)
 
-    def send_for_all(self, method: str, chunks: Sequence[Any]) -> list[Any]:
+    def call_bidirectional(self, method: str, chunks: Sequence[Any]) -> list[Any]:
         """Send a submission to a bidirectional streaming method and return all responses."""
         return self._try_once(
             lambda channel: list(channel.call(method, chunks, _STREAM_TIMEOUT_SECONDS)),
@@ -137,13 +137,13 @@ class Cluster:
         self._native_streams.add(responses)
         return outbox, responses
 
-    def converse(self, method: str, said: Iterable[Any]) -> Any:
-        """Open a bidirectional stream to the member that responded last, and send the requests in `said`."""
+    def stream(self, method: str, requests: Iterable[Any]) -> Any:
+        """Open a bidirectional stream to the member that responded last, and send `requests`."""
         outbox, responses = self.open_stream(method)
 
         def forward() -> None:
             try:
-                for message in said:
+                for message in requests:
                     outbox.put(message)
             except BaseException:
                 responses.cancel()
@@ -171,9 +171,29 @@ class Cluster:
     def _forget_connections(self) -> None:
         self._channels, self._statuses, self._native_streams = {}, {}, weakref.WeakSet()
 
-    def go_elsewhere(self) -> None:
+    def switch_endpoint(self) -> None:
         """Switch to the next endpoint for subsequent requests."""
         self._current = (self._current + 1) % len(self.endpoints)
+
+    def ask(self, method: str, request: Any, patience: float = _RETRY_TIMEOUT_SECONDS) -> Any:
+        """Alias of `call`."""
+        return self.call(method, request, patience)
+
+    def ask_for_all(self, method: str, request: Any) -> list[Any]:
+        """Alias of `call_server_streaming`."""
+        return self.call_server_streaming(method, request)
+
+    def send_for_all(self, method: str, chunks: Sequence[Any]) -> list[Any]:
+        """Alias of `call_bidirectional`."""
+        return self.call_bidirectional(method, chunks)
+
+    def converse(self, method: str, said: Iterable[Any]) -> Any:
+        """Alias of `stream`."""
+        return self.stream(method, said)
+
+    def go_elsewhere(self) -> None:
+        """Alias of `switch_endpoint`."""
+        self.switch_endpoint()
 
     def _unreachable_prefix(self) -> str:
         return f"cannot reach a member at {', '.join(self.endpoints)}: "
@@ -188,7 +208,11 @@ class Cluster:
         return _single(channel.call(method, chunks, _STREAM_TIMEOUT_SECONDS))
 
     def _recent_status(self, channel: Channel) -> Any:
-        """Return the status of a member. A member that has stalled fails here, before a submission can be blamed."""
+        """Return a member's status, which is cached briefly.
+
+        This request detects a member that has already stalled, so that the stall is not attributed to the next
+        submission.
+        """
         expiry, status = self._statuses.get(channel, (0.0, None))
         if time.monotonic() >= expiry:
             status = _single(channel.call(_STATUS, [api.MembersRequest(local=True)], _UNARY_TIMEOUT_SECONDS))
@@ -196,7 +220,10 @@ class Cluster:
         return status
 
     def _try_once(self, send: Callable[[Channel], T], *, is_forwarded: bool) -> T:
-        """Send a submission like `_try_each`, but not again after a member was lost while it compiled the submission."""
+        """Send a submission with failover, unless a member stops responding while compiling the submission.
+
+        Such a submission may have crashed the member, and a retry could crash the next member too.
+        """
 
         def attempt(channel: Channel) -> T:
             member = self._recent_status(channel)
@@ -234,7 +261,7 @@ class Cluster:
         self._statuses.clear()
         # Concurrent calls that fail on the same member must advance by only one endpoint.
         if self._current == index:
-            self.go_elsewhere()
+            self.switch_endpoint()
 
 
 def _single(responses: Iterable[Any]) -> Any:
@@ -314,7 +341,7 @@ def connect(endpoints: str | Sequence[str] | None = None, namespace: str | None 
 
 
 def is_configured() -> bool:
-    """Return whether `connect()` returns another cluster than the program's embedded member."""
+    """Return whether endpoints are configured, so that `connect()` does not start an embedded member."""
     return bool(_default_cluster or os.environ.get("ANNEAL_ENDPOINTS"))
 
 

@@ -72,7 +72,7 @@ class Context:
         return result
 
     def made(self, result: Any) -> Any:
-        """Call `record_partial`, of which this method is an alias."""
+        """Alias of `record_partial`."""
         return self.record_partial(result)
 
     def cancel(self) -> None:

@@ -87,7 +87,7 @@ def shared_member(directory: Path, *, is_temporary: bool = False) -> str:
                     supervisor, _ADDRESSES[directory] = _start(directory, (), {}, is_temporary=is_temporary)
                     # The supervisor is detached and exits by itself, so `Popen` must not track it as a running child.
                     supervisor.returncode = 0
-                # The duplicate holds the lock until the process exits.
+                # Leak a duplicate file descriptor, which holds the lock until the process exits.
                 os.dup(users.fileno())
         return _ADDRESSES[directory]
 

@@ -29,7 +29,7 @@ class StepFailed(AnnealError):
         self.step = step
 
     def __reduce__(self) -> tuple[object, ...]:
-        """Support pickling, with which process pools and task queues return exceptions."""
+        """Support pickling, which process pools and task queues use to return exceptions."""
         return type(self), (self.step, str(self).removeprefix(f"{self.step}: ")), vars(self)
 
 

@@ -54,8 +54,8 @@ def _from_argv() -> Identity:
     return Identity(_LEGACY, str(owner), _hashed(directory, 8), _hashed(prefix, 6))
 
 
-# A script can change its directory between defining steps and starting flows, which changes the meaning of a relative
-# `sys.argv[0]`. Stored state depends on the path being resolved at each step definition, and once for all flows.
+# A relative `sys.argv[0]` resolves differently after the script changes its working directory. To keep matching stored
+# state, flows resolve the path once, through this cache, while steps resolve the path at each definition.
 _script = functools.cache(_from_argv)
 
 
@@ -119,7 +119,7 @@ def identify(name: str | os.PathLike[str]) -> None:
     identity = _parse(name if isinstance(name, str) else str(Path(name).resolve()), "anneal.identify()")
     if not _is_in_use:
         _explicit = identity
-    # A test run can import several applications, and uses the local state of none.
+    # Allow conflicting identities in a test run, which may import several applications and uses temporary state.
     elif identity.owner != owner() and not is_temporary():
         raise AnnealError(
             f"cannot identify this program as {identity.owner}, because it already runs as {owner()}: call anneal.identify() "

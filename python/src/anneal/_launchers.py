@@ -20,7 +20,7 @@ _APPLICATION_VARIABLES = {
     "django": "DJANGO_SETTINGS_MODULE",
     "django-admin": "DJANGO_SETTINGS_MODULE",
 }
-# Options whose values look like applications.
+# Server options whose values could be mistaken for the application's module or file.
 _OTHER_OPTIONS = ("-c", "--config", "-k", "--worker-class", "--loop", "--http", "--ws", "--reload-include", "--reload-exclude")
 _MODULE_AND_ATTRIBUTE = re.compile(r"[\w./-]+:[^\W\d][\w.]*(\(.*\))?")
 
@@ -37,7 +37,7 @@ def _callers() -> list[tuple[str, str, bool]]:
     return callers[::-1]
 
 
-# A later stack would not show the launcher, because flows can start on any thread.
+# Capture the call stack at import. A flow may start on another thread, whose call stack does not include the launcher.
 _IMPORTERS = _callers()
 
 

@@ -56,7 +56,7 @@ class _Loops:
     def __init__(self) -> None:
         self.lock = threading.Lock()
         self.application: asyncio.AbstractEventLoop | None = None
-        # Has a second loop only if an async step blocks the first, so the workers' capacity bounds the length.
+        # A loop is added only when async steps block all existing loops, so the workers' capacity limits this list.
         self.background: list[asyncio.AbstractEventLoop] = []
         self.blocked: list[asyncio.AbstractEventLoop] = []
         self.jobs: set[_Job] = set()

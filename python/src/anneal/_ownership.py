@@ -51,7 +51,7 @@ def cluster_for(flow: str) -> Cluster:
 
 def _stored_description(cluster: Cluster, flow: str) -> str | None:
     try:
-        return str(cluster.ask("/anneal.v1.Stacks/Show", api.StackRef(namespace=cluster.namespace, name=flow)).description)
+        return str(cluster.call("/anneal.v1.Stacks/Show", api.StackRef(namespace=cluster.namespace, name=flow)).description)
     except ClusterError as error:
         if error.reason == "stack_not_found":
             return None
@@ -67,7 +67,8 @@ def check_owner(flow: str, stored: str, stored_types: Collection[str], defined_t
     if stored == description():
         return
     if previous := _previous_owner(stored):
-        # The types of steps in `__main__` contain the identity. Under other types, the steps would be undone and repeated.
+        # The type name of a step in `__main__` includes the program's identity. A new identity changes that name, which
+        # would undo the step and run it again.
         main_type = re.compile(rf"{re.escape(previous.main_prefix.rpartition('-')[2])}::[^:]+$")
         is_renamed = any(main_type.search(name) and name not in defined_types for name in stored_types)
         # Several applications may have shared the previous identity, so the flow's name alone proves nothing.

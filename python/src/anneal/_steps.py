@@ -183,7 +183,7 @@ class Step(Generic[Function]):
 
     def may_serve_template(self, resource: str) -> bool:
         """Return whether a resource of this type may belong to a template, whose other resources expect plain JSON."""
-        # A worker receives no other sign of a flow than the generated name `function(argument)`.
+        # A worker can recognize a flow's resource only by its generated name, `function(argument)`.
         return self._has_type_name and not self._has_named_calls and "(" not in resource
 
     def bind(self, args: tuple[Any, ...], kwargs: dict[str, Any]) -> dict[str, Any]:
@@ -195,7 +195,7 @@ class Step(Generic[Function]):
         bound = self._signature.bind(*args, **kwargs).arguments
         return {**{name: value for name, value in bound.items() if name != self._var_keyword}, **bound.get(self._var_keyword or "", {})}
 
-    def told(self) -> Any:
+    def declaration(self) -> Any:
         """Return the resource type declaration that describes this step to the cluster."""
         declaration = work.Type(
             name=self.type,
@@ -222,6 +222,10 @@ class Step(Generic[Function]):
                 in_place=self.update is not None,
             )
         return declaration
+
+    def told(self) -> Any:
+        """Alias of `declaration`."""
+        return self.declaration()
 
     def _required_class(self, name: str) -> Any:
         """Return the annotated class of a parameter that has no default."""

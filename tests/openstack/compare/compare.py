@@ -14,7 +14,7 @@ import objects
 import others
 import routing
 from cloud import Cloud, Response
-from story import Call, resolve
+from scenario import Call, resolve
 
 # Patterns for values that vary between runs, and their placeholders.
 VOLATILE = [
@@ -136,7 +136,7 @@ class Runner:
             "user": cloud.users,
         }
 
-    def run(self, _story: str, call: Call) -> Response | None:
+    def run(self, _scenario: str, call: Call) -> Response | None:
         """Sends a call, or returns `None` if the call references a missing response."""
         try:
             path, body = resolve(call.path, self.known), resolve(call.body, self.known)
@@ -168,9 +168,9 @@ class Recording:
         with open(path, encoding="utf-8") as file:
             self.responses: dict[str, Any] = json.load(file)
 
-    def run(self, story: str, call: Call) -> Response | None:
+    def run(self, scenario: str, call: Call) -> Response | None:
         """Returns the recorded response to a call."""
-        found = self.responses.get(f"{story} {call.name}")
+        found = self.responses.get(f"{scenario} {call.name}")
         return Response(found[0], {}, found[1]) if found else None
 
 
@@ -181,13 +181,13 @@ def main() -> int:
     parser.add_argument("--real", default=os.environ.get("OS_AUTH_URL"), help="the real cloud's auth URL")
     parser.add_argument("--save", help="write the real responses to this file")
     parser.add_argument("--saved", help="take the real responses from this file instead of a cloud")
-    parser.add_argument("--story", action="append", help=f"run only this scenario: {', '.join(SCENARIOS)}")
+    parser.add_argument("--scenario", action="append", help=f"run only this scenario: {', '.join(SCENARIOS)}")
     arguments = parser.parse_args()
     real: Runner | Recording = Recording(arguments.saved) if arguments.saved else Runner(Cloud("the real cloud", arguments.real))
     other = Runner(Cloud("the fake", arguments.fake)) if arguments.fake else None
     recorded: dict[str, Any] = {}
     count = different = 0
-    for name in arguments.story or SCENARIOS:
+    for name in arguments.scenario or SCENARIOS:
         if name == "balancers" and isinstance(real, Runner) and not real.cloud.has("load-balancer"):
             print("balancers: skipped, the real cloud has no load-balancer service")
             continue

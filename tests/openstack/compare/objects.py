@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from story import Call
+from scenario import Call
 
 MISSING_ID = "00000000-0000-4000-8000-000000000000"
 

@@ -13,7 +13,7 @@ WAIT_TYPE = "Anneal::Wait"
 
 
 def add_barriers(calls: Iterable[Call], resources: Mapping[str, Any]) -> None:
-    """Add the dependencies that the waits among `calls`, given in program order, imply.
+    """Add dependencies that order `calls` around sleeps and signal waits. `calls` must be in program order.
 
     A wait without `after` is a barrier between all earlier and all later calls. Waits for the same signal name form a
     chain, so that each signal is received once.

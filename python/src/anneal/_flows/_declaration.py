@@ -13,7 +13,8 @@ from ._barriers import WAIT_TYPE, add_barriers
 from ._map_calls import MapCall
 from ._names import assign_names, changes_stored_call
 
-# Stored in a step's metadata: the number of the inner wait that submitted the step, or `_END_OF_BLOCK`.
+# Metadata key that records which `flow.wait()` inside the `with` block submitted a step, counting from 1. The value is
+# `_END_OF_BLOCK` for a step that was submitted when the block ended.
 _WAIT_KEY = "anneal:wait"
 _END_OF_BLOCK = 0
 
@@ -80,16 +81,18 @@ class Declaration:
         return template
 
     def _reject_early_replacements(self, previous: dict[str, Resource], wait: int) -> None:
-        """Reject a call that would replace a stored call which the rest of the block may declare.
+        """Reject a call that would replace a step which the previous run declared later in the `with` block.
 
-        Adding the call is no safer: if both calls describe one object, undoing the stored call would delete that object.
+        This run may still declare that step. Adding the call as a separate step is also unsafe: if both steps manage
+        the same object, undoing the old step would delete that object.
         """
         for call in self.calls[self.submitted :]:
             stored = previous.get(call.name)
             if call.explicit_name or stored is None:
                 continue
             stored_wait = (stored.get("metadata") or {}).get(_WAIT_KEY)
-            # Earlier releases stored no number, and their programs can change an argument before a wait in every run.
+            # Steps from earlier releases have no wait number. Allow their replacement, because existing programs may
+            # change an argument before a wait in every run.
             is_unsafe = stored_wait is not None and (stored_wait == _END_OF_BLOCK or stored_wait > wait)
             if is_unsafe and changes_stored_call(call, stored):
                 function = call.step.function.__name__

@@ -1,4 +1,4 @@
-"""Finishes, when a script exits, the flows that the script started but never waited for."""
+"""Waits at exit for the flows that a script started but never waited for."""
 
 from __future__ import annotations
 
@@ -24,7 +24,7 @@ if TYPE_CHECKING:
 _MAX_UNCHECKED_FLOWS = 1_000
 _CHECKS_PER_START = 2
 _CHECK_INTERVAL_SECONDS = 0.5
-# Longer than the default delays between attempts, so that only a step that asks for a long delay is left behind.
+# An exiting script does not wait for a retry that is further away than this. The default retry delays are shorter.
 _MAX_RETRY_DELAY_SECONDS = 300
 
 

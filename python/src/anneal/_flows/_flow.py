@@ -111,10 +111,12 @@ class Flow:
             return False
         self._is_open = False
         if self._completion and self._completion.is_rolled_back and self._declaration.submitted == len(self._calls):
-            # The block has caught the failure of an inner wait. Another submission would repeat the undone steps.
+            # A `wait()` inside the block failed, and the program caught the exception. The flow was rolled back, so
+            # submitting again would rerun the undone steps.
             self._completion.is_open = False
             return False
-        # If the block has started all of its calls, the flow must not remain open.
+        # Even with `start=False`, a block that has already submitted all its calls needs a final submission to close
+        # the flow.
         return self._auto_start or (self._partial_starts > 0 and self._declaration.submitted == len(self._calls))
 
     def add(self, step: Step[Any], name: str | None, arguments: dict[str, Any]) -> Result[Any]:

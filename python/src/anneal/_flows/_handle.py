@@ -178,7 +178,7 @@ class FlowHandle:
         if "by" in message.DESCRIPTOR.fields_by_name:
             fields["by"] = author()
         request = message(request_id=request_id(), namespace=stack.namespace, name=self.name, **fields)
-        stack.cluster.ask(f"/anneal.v1.Stacks/{method}", request)
+        stack.cluster.call(f"/anneal.v1.Stacks/{method}", request)
 
 
 def _is_waiting(resource: Any) -> bool:

@@ -15,7 +15,7 @@ if TYPE_CHECKING:
 
 
 class MapCall(Call):
-    """A call whose first argument is a list, for each item of which the step runs."""
+    """A call that runs a step once for each item of a list. The list is the first argument."""
 
     def __init__(self, step: Step[Any], items: Any, shared: Mapping[str, Any], stage: int) -> None:
         """Validate the arguments. `stage` is the number of waits that precede the map."""

@@ -44,7 +44,8 @@ class _StoredCalls:
             if type_name not in steps:
                 continue
             keys = _match_keys(steps[type_name], self.properties[name], item_parameter)
-            # The map of an item may still be declared, so a different call must not replace the item.
+            # The program may still declare the map that owns this item. Index the item only by its exact arguments, so
+            # that a different call cannot replace the item.
             for key in keys[-1:] if name in self.items and (is_open or type_name in mapped_types) else keys:
                 self.by_key[key].append(name)
         self.names = {name for names in self.by_key.values() for name in names}
@@ -53,7 +54,7 @@ class _StoredCalls:
         """Return the names that a call may reclaim, best first. Keys before `unique_depth` also match other calls."""
         *prefix_matches, exact_matches = [self.by_key.get(key, []) for key in _keys_of(call)[unique_depth:]]
         if call in self._repeats:
-            # Taking the item from its map would make the map repeat the item before the wait.
+            # Do not reuse the name of a map item: the map would lose the item and run it again before the wait.
             exact_matches = [name for name in exact_matches if name not in self.items]
         # Among identical calls, only the first can have been given the short label.
         first = [call.short_label] if call.short_label in exact_matches and call.short_label not in self.items else []
@@ -61,7 +62,7 @@ class _StoredCalls:
 
 
 def _possible_repeats(calls: Sequence[Call], submitted: int) -> set[Call]:
-    """Return the calls that follow a wait, and that a map before the wait may also make."""
+    """Return the calls after a wait that could duplicate an item of a map before that wait."""
     maps: list[MapCall] = []
     awaited = 0
     repeats: set[Call] = set()
@@ -161,6 +162,7 @@ def _match_keys(step: Step[Any], properties: Mapping[str, Any], item_parameter: 
     kind = f"{step.type}.map" if item_parameter else step.type
     names = [name for name in step.parameters if name in properties] + sorted(properties.keys() - step.parameters.keys())
     arguments = [f"{name}={fingerprint(step.coerce(name, properties[name]))}" for name in names if name not in step.secret]
-    # The only map of a step keeps its identity whatever its arguments are, because its items have their own identities.
+    # A map also gets a key without arguments, so a step's only map keeps its name when its arguments change. This is
+    # safe because the items are matched individually.
     depths = range(0 if item_parameter else 1, len(arguments) + 1)
     return [(kind, *arguments[:depth]) for depth in depths] + [(kind, *arguments, "")]

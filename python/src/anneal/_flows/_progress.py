@@ -18,7 +18,7 @@ _EVENT_LABELS = {
 
 
 def _remark(event: Any) -> str | None:
-    """Return the remark of an event that only reports success, which may be empty. Return None for any other event."""
+    """Return the message attached to a success event, which may be empty. Return None for any other event."""
     if event.code == "applied" or (event.code == "instance_deleted" and "remark" not in event.arguments):
         return str(event.arguments.get("remark", ""))
     # Members before 0.2.0 send no codes, so their text is compared instead.

@@ -40,9 +40,10 @@ class Completion:
     """Decides whether a run of a flow has ended."""
 
     def __init__(self, stack: StackClient, reply: Any = None, *, lock: contextlib.AbstractContextManager[Any] | None = None) -> None:
-        """Follow the submission that returned `reply`, or else whichever run is the latest.
+        """Follow the submission that returned `reply`, or the latest run if `reply` is None.
 
-        A flow holds `lock` from a submission until it calls `follow`, so that its revision is not taken for another client's.
+        A flow holds `lock` between submitting and calling `follow`. Otherwise the flow's new revision could be mistaken
+        for a change by another client.
         """
         self.stack = stack
         self._lock = lock or contextlib.nullcontext()
@@ -194,7 +195,7 @@ class Watch:
             # The events have expired, but a snapshot suffices.
             self._completion.index = 0
             return 0
-        self._stack.cluster.go_elsewhere()
+        self._stack.cluster.switch_endpoint()
         return _RECONNECT_DELAY_SECONDS
 
     def check_deadlines(self) -> None:
@@ -266,7 +267,7 @@ class Deletion:
         try:
             if self._reply is None:
                 request = api.DeleteRequest(request_id=request_id(), namespace=stack.namespace, name=stack.name, by=author())
-                self._reply = stack.cluster.ask("/anneal.v1.Stacks/Delete", request)
+                self._reply = stack.cluster.call("/anneal.v1.Stacks/Delete", request)
             snapshot = stack.show()
         except ClusterError as error:
             if error.reason == "stack_not_found":

@@ -144,7 +144,7 @@ def _link_items(template: Template) -> set[str]:
     for name, collector in _declared_collectors(template).items():
         items = set(items_of(collector)) - linked
         for item in items:
-            # Keeping only the items of earlier maps rules out cycles.
+            # Keep only the dependencies on items of earlier maps, which prevents dependency cycles.
             sources = [other for other in dependencies(template.resources[item]) if other in linked]
             template.resources[item] = {**template.resources[item], "depends_on": [EXPANDER_PREFIX + name, *sources]}
         linked |= items
@@ -152,7 +152,10 @@ def _link_items(template: Template) -> set[str]:
 
 
 def expand(template: Template, name: str, items: list[Any], pending_undos: Mapping[str, Resource]) -> list[str]:
-    """Give a map an item for each distinct value. Return its old and new items that no declared map contains."""
+    """Expand the map `name` into a step for each distinct value in `items`.
+
+    Return the names of the map's previous and new steps that no declared map uses.
+    """
     collector = template.resources[name]
     call = ItemCall.of(collector)
     existing = {**pending_undos, **reveal_items(template)}
@@ -166,10 +169,10 @@ def expand(template: Template, name: str, items: list[Any], pending_undos: Mappi
         properties = {call.parameter: to_template(item), **call.shared}
         is_secret = any(secret in text for text in _strings(plain(item)) for secret in secret_strings)
         if key not in names:
-            # Not a digest, with which a reader could verify guesses of the secret.
+            # Name a secret item randomly. A digest in the name would let a reader verify guesses of the secret.
             names[key] = _new_name(call, f"secret {secrets.token_hex(4)}" if is_secret else item, existing)
         elif call.matches(old := existing[names[key]]) and is_equivalent(call.item(old), item):
-            # Equal values can have several spellings, and a new spelling would replace the step.
+            # Equal values can have different stored forms. Keep the old form, because a change would replace the step.
             properties = old["properties"]
         parameter = _SECRET_ITEM_PREFIX + digest([names[key]])
         # Hiding or revealing an argument of an existing step would repeat the step.
@@ -286,7 +289,7 @@ def _new_name(call: ItemCall, item: Any, taken: Container[str]) -> str:
 
 
 def hold_until_expanded(template: Template, names: Iterable[str]) -> None:
-    """Remove steps once every map is expanded, unless a map uses them by then."""
+    """Schedule steps for removal after all maps are expanded. A step that a map uses by then is kept."""
     template.hold(names, SWEEP)
     template.resources[SWEEP] = {
         "type": SWEEP_TYPE,

@@ -13,7 +13,7 @@ from ._stack import StackClient
 if TYPE_CHECKING:
     from anneal._cluster import Cluster
 
-# This release writes no new plain indexes, so a cached entry is never incomplete.
+# Cached entries need no invalidation, because this release never adds a `PlainIndex` to a flow.
 _MAX_CACHED_FLOWS = 1_000
 
 

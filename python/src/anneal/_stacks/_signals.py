@@ -31,4 +31,4 @@ def send_signal(cluster: Cluster, flow: str, name: str, payload: object = None) 
     except TypeError as error:
         raise TypeError(f"payload of signal {name!r}: {error}") from None
     request = api.SignalRequest(request_id=request_id(), namespace=cluster.namespace, stack=flow, json=body)
-    cluster.ask("/anneal.v1.Signals/Send", request)
+    cluster.call("/anneal.v1.Signals/Send", request)

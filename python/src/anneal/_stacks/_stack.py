@@ -49,17 +49,17 @@ class StackClient:
 
     def show(self) -> Any:
         """Return the current `Stack` message."""
-        return self.cluster.ask("/anneal.v1.Stacks/Show", self.ref())
+        return self.cluster.call("/anneal.v1.Stacks/Show", self.ref())
 
     def outputs(self) -> dict[str, Any]:
         """Return the stored form of the results so far, including those that derive from secrets."""
-        reply = self.cluster.ask("/anneal.v1.Stacks/Outputs", api.OutputsRequest(stack=self.ref(show_secrets=True)))
+        reply = self.cluster.call("/anneal.v1.Stacks/Outputs", api.OutputsRequest(stack=self.ref(show_secrets=True)))
         return {item.name: json.loads(item.json) if item.json else None for item in reply.outputs}
 
     def resource(self, name: str) -> Any:
         """Return a `Resource` message, or None if the resource does not exist."""
         try:
-            return self.cluster.ask("/anneal.v1.Resources/Show", api.ResourceRef(stack=self.ref(), name=name))
+            return self.cluster.call("/anneal.v1.Resources/Show", api.ResourceRef(stack=self.ref(), name=name))
         except ClusterError as error:
             if error.reason != "resource_not_found":
                 raise
@@ -80,7 +80,7 @@ class StackClient:
 
     def _pages(self, method: str, request: Any, field: str) -> Iterator[Any]:
         while True:
-            page = self.cluster.ask(method, request)
+            page = self.cluster.call(method, request)
             yield from getattr(page, field)
             if not page.next_page_token:
                 return
@@ -89,7 +89,7 @@ class StackClient:
     def load(self, revision: int = 0, *, with_secrets: bool = False) -> Template:
         """Return the template of a revision, by default the current one. To submit the result, pass `with_secrets`."""
         # Use the export, because the template on its own is only available as YAML.
-        chunks = self.cluster.ask_for_all("/anneal.v1.Stacks/Export", self.ref(revision=revision, show_secrets=with_secrets))
+        chunks = self.cluster.call_server_streaming("/anneal.v1.Stacks/Export", self.ref(revision=revision, show_secrets=with_secrets))
         export = json.loads(b"".join(chunk.data for chunk in chunks))
         document = export["template"]
         template = Template(str(document.get("description", "")), document.get("resources") or {})
@@ -145,7 +145,7 @@ class StackClient:
 
     def preview(self, submission: Submission) -> list[Any]:
         """Return the planned action for each resource."""
-        items = self.cluster.send_for_all("/anneal.v1.Stacks/Preview", _to_chunks(*submission))
+        items = self.cluster.call_bidirectional("/anneal.v1.Stacks/Preview", _to_chunks(*submission))
         return [item.resource for item in items if item.WhichOneof("item") == "resource"]
 
 

@@ -48,7 +48,7 @@ class Template:
         return {"resource_registry": {"resources": {OPEN: {"hooks": "pre-create"}}}} if OPEN in self.resources else None
 
     def contains(self, resources: dict[str, Resource], secrets: dict[str, tuple[str, str]]) -> bool:
-        """Return whether the template has exactly these definitions, among others."""
+        """Return whether the template includes all of `resources` and `secrets`, with identical definitions."""
         own = {name: self.resources.get(name) for name in resources}
         # Compare as JSON, because `==` does not distinguish 1, 1.0 and True.
         return secrets.items() <= self.secrets.items() and json.dumps(own, sort_keys=True) == json.dumps(resources, sort_keys=True)

@@ -67,7 +67,7 @@ class _Decoder:
         members = alternatives(hint)
         if data is not None and (member := without_none(hint)) is not hint:
             return self.decode(data, member)
-        # Prefer a member that needs no conversion, so that a string stays a string in `Path | str`.
+        # Prefer the union member that needs no conversion, so that a string stays a string in `Path | str`.
         with contextlib.suppress(DecodeError):
             value = _LENIENT.decode(data, Any)
             members.sort(key=lambda member: not _describes(member, value))

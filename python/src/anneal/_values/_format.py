@@ -30,10 +30,14 @@ MIN_INTEGER, MAX_INTEGER = -(1 << 63), (1 << 64) - 1
 
 
 class PlainIndex(int):
-    """A negative index that an earlier release wrote. The index does not skip a tuple's marker, so the tuple must have none."""
+    """A negative index that an earlier release stored in a reference.
+
+    A stored tuple now ends with a marker, which such an index would count as an item. The referenced tuple must
+    therefore be stored without its marker.
+    """
 
     def __eq__(self, other: object) -> bool:
-        """Differ from the same ordinary index, so that a set of paths keeps both."""
+        """Compare unequal to an `int` of the same value, so that a set of paths keeps both kinds of index."""
         return isinstance(other, PlainIndex) and int(self) == int(other)
 
     __hash__ = int.__hash__

@@ -112,7 +112,8 @@ class Executor:
         is_interrupted = self.is_shutting_down or isinstance(error, (Interrupted, TimedOut))
         is_probed = call.action == CREATE and failure.effect == EFFECT_UNKNOWN and not is_interrupted
         if is_probed and _needs_result(step, _cleanup_context(call, ctx), _parse_json(call.properties_json, {})):
-            # A probe that finds no object gives the next attempt a new key, which could create a duplicate.
+            # Report no effect, to skip the probe. `read` cannot find the object without a result, and a probe that
+            # finds no object gives the retry a new idempotency key, which could create a duplicate.
             failure.effect = EFFECT_NONE
         return Outcome(work.Answer(failure=failure), step, is_interrupted)
 

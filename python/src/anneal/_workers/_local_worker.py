@@ -27,7 +27,7 @@ class _LocalWorker:
         self.lock = threading.Lock()
         self.worker: Worker | None = None
         self.capacity = DEFAULT_CAPACITY
-        # Set for a server. A script finishes its running steps at exit, however long they take.
+        # Seconds that a server's running steps have to finish at exit. None for a script, which waits without a limit.
         self.grace: float | None = None
         self.servers = 0
         self.declared: list[Step[Any]] = []

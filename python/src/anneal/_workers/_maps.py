@@ -104,7 +104,8 @@ def _revise(stack: StackClient, call: Any, nonce: str, items: list[Any]) -> None
         if OPEN in template.resources:
             template.hold(unused, OPEN)
         elif unused and stack.changes_after(snapshot.settled_revision):
-            # Otherwise drift changed the list, which is no consent to undo a step. The next run removes the unused steps.
+            # Remove unused steps only during a change that a user submitted. If drift repair changed the list, the user
+            # has not agreed to undo any step, so the unused steps remain until the next run.
             hold_until_expanded(template, unused)
     if template == stored:
         return

@@ -61,7 +61,7 @@ def encode_result(
         data = _keep_unchanged(data, stored.data)
     for path in paths:
         _prepare_path(data, path)
-    # The lookup can need a request, and matters only for tuples.
+    # `find_plain_indexes` may send a request to the cluster, so skip the call unless the result contains a tuple.
     for path in find_plain_indexes() if _has_tuple(data) else ():
         with contextlib.suppress(ValueError):
             _prepare_path(data, path)
@@ -94,7 +94,7 @@ def _prepare_path(data: Any, path: tuple[Any, ...]) -> None:
 def _within_limit(data: Any, call: Any) -> Any:
     if len(json.dumps(data)) <= _MAX_RESULT_BYTES:
         return data
-    # The step has had its effect, and earlier releases accepted a result that fits without markers.
+    # Try again without markers before failing: the step has already run, and earlier releases accepted such a result.
     data = without_layout(data)
     if (size := len(json.dumps(data))) > _MAX_RESULT_BYTES:
         raise ValueError(f"the result is {size >> 20} MB, but the limit is 8 MB: store the data elsewhere and return a reference")

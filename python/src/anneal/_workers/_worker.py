@@ -7,7 +7,7 @@ import os
 import socket
 import threading
 import time
-from typing import TYPE_CHECKING, Any
+from typing import TYPE_CHECKING, Any, TypeVar
 
 from anneal._cluster import Cluster, connect
 from anneal._errors import Fail
@@ -31,6 +31,9 @@ GRACE_SECONDS = 5.0
 _CLEANUP_SECONDS = 2.0
 # Time for an idle or aborted stream to end.
 _DISCONNECT_SECONDS = 1.0
+# Default time for the cluster to register a new worker.
+_READY_SECONDS = 30.0
+T = TypeVar("T")
 
 
 class Worker:
@@ -51,9 +54,12 @@ class Worker:
         # The last stream receives calls. Earlier streams have outdated declarations, and only finish their running calls.
         self._streams = [WorkerStream(cluster, self._hello(capacity), self._executor.execute)]
 
-    def ready(self, patience: float = 30.0) -> Worker:
-        """Wait up to `patience` seconds until the cluster has registered this worker's steps."""
-        deadline = time.monotonic() + patience
+    def ready(self, patience: float = _READY_SECONDS, *, timeout: float | None = None) -> Worker:
+        """Wait up to `timeout` seconds until the cluster has registered this worker's steps.
+
+        The positional parameter is an alias of `timeout`.
+        """
+        deadline = time.monotonic() + _resolve_timeout(timeout, patience, _READY_SECONDS)
         while not (stream := self._streams[-1]).registered.wait(0.05):
             if stream.stopped.is_set() and stream is self._streams[-1]:
                 raise Fail(f"failed to start the worker: {stream.rejection or 'the worker is closed'}")
@@ -66,14 +72,18 @@ class Worker:
         """Whether the worker was closed, or rejected by the cluster."""
         return self._is_closed or self._streams[-1].rejection is not None
 
-    def close(self, patience: float | None = None) -> None:
-        """Finish the running steps and disconnect, waiting at most `patience` seconds."""
+    def close(self, patience: float | None = None, *, timeout: float | None = None) -> None:
+        """Finish the running steps and disconnect, waiting at most `timeout` seconds.
+
+        The positional parameter is an alias of `timeout`.
+        """
+        timeout = _resolve_timeout(timeout, patience, None)
         if not self._own_streams():
             return
         with self._lock:
             self._is_closed = True
         self._streams[-1].drain()
-        deadline = None if patience is None else time.monotonic() + patience
+        deadline = None if timeout is None else time.monotonic() + timeout
         with blocking():
             for stream in self._streams:
                 stream.stopped.wait(None if deadline is None else max(deadline - time.monotonic(), 0))
@@ -150,6 +160,15 @@ class Worker:
         return hello
 
 
+def _resolve_timeout(timeout: float | None, alias: T, default: T) -> float | T:
+    """Return the timeout that the caller passed under either name, or raise `TypeError` if both were set."""
+    if timeout is None:
+        return alias
+    if alias != default:
+        raise TypeError("got both 'timeout' and its alias 'patience'; pass only 'timeout'")
+    return timeout
+
+
 def worker(
     steps: Sequence[Step[Any]] | None = None,
     *,
@@ -170,7 +189,7 @@ def type_declarations(steps: dict[str, Step[Any]]) -> list[Any]:
     """Return the resource type declarations of the steps, and of the built-in steps that every worker serves."""
     types = []
     for name, step in steps.items():
-        declaration = step.told()
+        declaration = step.declaration()
         declaration.name = name
         types.append(declaration)
     return [*types, *BUILTIN_TYPES]

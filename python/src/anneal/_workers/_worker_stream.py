@@ -85,7 +85,7 @@ class WorkerStream:
                 if self.rejection is not None or self._draining.is_set():
                     break
                 self._cancel_at_lease_expiry()
-                self._cluster.go_elsewhere()
+                self._cluster.switch_endpoint()
                 self._draining.wait(_RECONNECT_DELAY_SECONDS)
         except ClusterError as error:
             self.rejection = str(error)
@@ -140,7 +140,8 @@ class WorkerStream:
         elif kind == "lease":
             self._lease_expiry = time.monotonic() + message.lease.ends_in_ms / 1000
             if message.lease.ends_in_ms == 0:
-                # A new stream can report this before its first lease, which must not cancel the steps of the previous stream.
+                # A new stream can report an expired lease before it receives its first lease. Cancel only this stream's
+                # steps, so that the steps of the previous stream keep running.
                 for (origin, _), ctx in list(self._running.items()):
                     if origin is self._outbox:
                         ctx.cancel()
@@ -162,4 +163,4 @@ def _progress(call: Any, outbox: Outbox, text: str) -> None:
 
 def declare(cluster: Cluster, types: list[Any]) -> None:
     """Register resource types with the cluster without offering to run them."""
-    cluster.send_for_all(_METHOD, [work.FromWorker(hello=work.Hello(name="types", only_declares=True, types=types))])
+    cluster.call_bidirectional(_METHOD, [work.FromWorker(hello=work.Hello(name="types", only_declares=True, types=types))])

@@ -1,11 +1,12 @@
 //! Measures three signs of unclear wording: doc comments that open with a pronoun, vague words, and
-//! project jargon that has a standard equivalent. Each crate is measured separately, and all
-//! Markdown files form one group.
+//! project jargon that has a standard equivalent. Each crate is measured separately. All Markdown
+//! files form one group, and all Python, JavaScript and shell files form another.
 //!
 //! The word lists are in `wording.txt`. To fix a failure, name the subject and use the standard
 //! term. A synonym that merely evades the list is no clearer.
 
 use std::collections::BTreeMap;
+use std::ffi::OsStr;
 use std::path::Path;
 
 use regex::Regex;
@@ -18,6 +19,8 @@ const WORD_LISTS: &str = include_str!("wording.txt");
 /// Paths that are not checked, because they hold files and stored messages from earlier releases
 /// that must not change.
 const EXCLUDED_PATHS: [&str; 2] = ["tests/released", "statemachine/src/message/stored"];
+
+const SCRIPT_EXTENSIONS: [&str; 3] = ["py", "js", "sh"];
 
 const PRONOUN_OPENERS: Limit = Limit {
     symptom: "pronoun openers",
@@ -144,15 +147,7 @@ impl Measurements {
         let mut previous_is_doc = false;
         for (number, line) in (1..).zip(contents.lines().map(str::trim)) {
             let describe_line = || format!("{}:{number}: {line}", path.display());
-            let prose = if is_markdown(path) {
-                line
-            } else if line.starts_with("//") {
-                line.trim_start_matches(['/', '!', ' '])
-            } else {
-                ""
-            };
-
-            let is_doc = line.starts_with("///") || line.starts_with("//!");
+            let (prose, is_doc) = prose_of(path, line);
             if is_doc && !previous_is_doc {
                 let is_pronoun = vocabulary.opener.is_match(prose);
                 self.openers.add(1, is_pronoun.into(), describe_line);
@@ -186,6 +181,24 @@ impl Measurements {
     }
 }
 
+/// Returns the prose in a trimmed line, and whether that prose belongs to a doc comment. Only the
+/// first line of a Python docstring is recognized.
+fn prose_of<'a>(path: &Path, line: &'a str) -> (&'a str, bool) {
+    let (doc_markers, comment_marker): (&[&str], _) = match extension(path) {
+        "md" => return (line, false),
+        "py" | "sh" => (&["\"\"\"", "#:"], "# "),
+        "js" => (&["/** ", "* "], "//"),
+        _ => (&["///", "//!"], "//"),
+    };
+    let doc = doc_markers
+        .iter()
+        .find_map(|marker| line.strip_prefix(marker));
+    let prose = doc.or_else(|| line.strip_prefix(comment_marker));
+    // A lone `"""` closes a string, and must not count as another doc comment.
+    let is_doc = doc.is_some() && line != "\"\"\"";
+    (prose.unwrap_or_default().trim_start(), is_doc)
+}
+
 /// Converts `snake_case`, `kebab-case` and `CamelCase` to separate lower-case words.
 fn split_identifiers(line: &str) -> String {
     let mut words = String::with_capacity(line.len());
@@ -204,16 +217,19 @@ fn split_identifiers(line: &str) -> String {
     words
 }
 
-fn is_markdown(path: &Path) -> bool {
-    path.extension().is_some_and(|extension| extension == "md")
+fn extension(path: &Path) -> &str {
+    path.extension().and_then(OsStr::to_str).unwrap_or_default()
 }
 
 /// Returns the name of the group that `path` belongs to. Wording statistics are computed per group.
 ///
-/// Each crate is a group. All Markdown files form one more group, and files outside any crate form
-/// another.
+/// Each crate is a group. Markdown files, scripts, and the remaining files outside any crate form
+/// three more groups.
 fn group_of<'a>(path: &Path, crates: &'a [Crate]) -> &'a str {
-    if is_markdown(path) {
+    if SCRIPT_EXTENSIONS.contains(&extension(path)) {
+        return "Python, JavaScript and shell files";
+    }
+    if extension(path) == "md" {
         return "Markdown files";
     }
     crates
@@ -230,7 +246,8 @@ fn wording_is_standard_technical_english() {
     let vocabulary = Vocabulary::parse(WORD_LISTS);
     let crates = workspace::crates();
     let mut groups = BTreeMap::<_, Measurements>::new();
-    for path in workspace::files(Path::new(""), &["rs", "proto", "md"]) {
+    let extensions = [["rs", "proto", "md"], SCRIPT_EXTENSIONS].concat();
+    for path in workspace::files(Path::new(""), &extensions) {
         let name = path.to_string_lossy();
         if !EXCLUDED_PATHS.iter().any(|prefix| name.starts_with(prefix)) {
             let group = groups.entry(group_of(&path, &crates)).or_default();
@@ -278,6 +295,20 @@ fn vague_words_are_counted_in_comments_and_markdown() {
     let (rust, markdown) = (measure("a.rs", &lines).vague, measure("a.md", &lines).vague);
     assert_eq!((rust.occurrences, rust.sample), (1, 3));
     assert_eq!((markdown.occurrences, markdown.sample), (2, 5));
+}
+
+#[test]
+fn script_comments_are_measured() {
+    for (path, lines, doc_comments) in [
+        ("a.py", ["\"\"\"Foo bar.", "", "\"\"\"", "# bar", "bar"], 1),
+        ("a.js", ["/**", " * Foo bar.", " */", "// bar", "bar"], 1),
+        ("a.sh", ["#!/bin/bar", "# Foo bar.", "", "# bar", "bar"], 0),
+    ] {
+        let Measurements { openers, vague, .. } = measure(path, &lines);
+        assert_eq!(openers.occurrences, doc_comments, "{path}");
+        assert_eq!(openers.sample, doc_comments, "{path}");
+        assert_eq!((vague.occurrences, vague.sample), (2, 3), "{path}");
+    }
 }
 
 #[test]

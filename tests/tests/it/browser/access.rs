@@ -71,7 +71,7 @@ async fn sign_in_link_is_single_use_and_revocation_ends_session() {
     browser.press("Graph").await;
     fixture.select("net").await;
     browser
-        .wait_for_text_in(".why", "was not found or is not executable")
+        .wait_for_text_in(".blocker", "was not found or is not executable")
         .await;
     browser.wait_for_texts(".buttons > *", &[]).await;
 

@@ -191,7 +191,7 @@ async fn paused_stack_starts_no_actions_until_resumed() {
     fixture.write("gate", "");
     browser.wait_for_text_in(".log", "exited with code 0").await;
     fixture.select("next").await;
-    browser.wait_for_text_in(".why", "paused").await;
+    browser.wait_for_text_in(".blocker", "paused").await;
     browser.press("Resume").await;
     fixture.wait_for_status(1, "converged").await;
 

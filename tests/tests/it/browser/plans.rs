@@ -41,7 +41,10 @@ async fn plan_shows_unknown_values_possible_replacements_and_stateful_objects() 
         (".plan dd", "/new forces replacement"),
         (".plan dd", "→ (known after apply) may force replacement"),
         (".plan dd", "[\"known\",(known after apply)]"),
-        (".plan .whole", "The members of group are known after apply"),
+        (
+            ".plan .callout",
+            "The members of group are known after apply",
+        ),
     ] {
         browser.wait_for_text_in(selector, text).await;
     }

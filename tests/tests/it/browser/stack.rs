@@ -108,10 +108,10 @@ async fn drift_found_by_another_client_is_shown_beside_declared_value() {
         .await;
     browser.press("Resources").await;
     browser
-        .wait_for_texts(".rows .what", &["other", "page"])
+        .wait_for_texts(".rows .row-title", &["other", "page"])
         .await;
     browser.choose("Phase", "drifted").await;
-    browser.wait_for_texts(".rows .what", &["page"]).await;
+    browser.wait_for_texts(".rows .row-title", &["page"]).await;
     browser.press("page").await;
     browser.wait_for_texts(".differs td", &["one", other]).await;
     browser.wait_for_text_in(".sides", "(before drift)").await;

@@ -1,15 +1,15 @@
 // The Graph tab: the dependency graph, with a side panel for the stack's blockers or the selected resource.
 
 import { call } from "./api.js";
+import { explain, renderDrifted, renderStackBlockers } from "./blockers.js";
 import { el, render } from "./dom.js";
 import { findDrifted } from "./drift.js";
+import { name, output } from "./format.js";
 import { graph, withNames } from "./graph.js";
 import { poll } from "./live.js";
 import { errorView } from "./notice.js";
 import { resourcePanel } from "./resource.js";
 import { toStack } from "./route.js";
-import { name, output } from "./words.js";
-import { explain, renderDrifted, renderStackBlockers } from "./why.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").Overview} Overview */
@@ -49,11 +49,11 @@ export function graphView({ ref, stack, checked, signal }, route) {
 
   const drawing = graph(ref, signal);
   const loading = el("p", { class: "hint" }, "Loading");
-  const summaryPanel = el("section", { class: "panel", "aria-labelledby": "why" });
+  const summaryPanel = el("section", { class: "panel", "aria-labelledby": "summary-title" });
   const side = el("div", { class: "side" }, summaryPanel);
   const element = el(
     "div",
-    { class: "picture" },
+    { class: "graph-tab" },
     side,
     el("div", { class: "canvas" }, loading, drawing.element),
   );
@@ -75,7 +75,7 @@ export function graphView({ ref, stack, checked, signal }, route) {
         : [el("p", { class: "hint" }, "Loading")];
     render(
       summaryPanel,
-      el("h2", { id: "why", tabindex: "-1" }, title),
+      el("h2", { id: "summary-title", tabindex: "-1" }, title),
       ...reasons,
       ...renderDrifted(ref, drifted, driftCount),
     );

@@ -2,7 +2,7 @@
 # Runs a test script on a temporary overlay of ROOT, which stays unmodified. The caller must create
 # new namespaces first.
 #
-# Usage: apart.sh ROOT SCRIPT FILE
+# Usage: unshare.sh ROOT SCRIPT FILE
 set -euo pipefail
 below=$1
 script=$2

@@ -3,9 +3,9 @@
 import { withAddresses } from "./address.js";
 import { call, CallError, Code } from "./api.js";
 import { el } from "./dom.js";
+import { count, number, displayLabel, resourceName } from "./format.js";
 import { PHASE_DESCRIPTIONS, PHASES, icon, mostUrgentPhase } from "./phases.js";
 import { toResource, toStack } from "./route.js";
-import { count, number, displayLabel, resourceName } from "./words.js";
 
 /** @typedef {import("./types.js").Stack} Stack */
 /** @typedef {import("./types.js").Overview} Overview */
@@ -120,7 +120,7 @@ export function renderStackBlockers(stack, explanation, overview) {
     return { phase, named, left: remaining };
   });
   return [
-    ...stackReasons.map((reason) => el("p", { class: "whole" }, withAddresses(reason))),
+    ...stackReasons.map((reason) => el("p", { class: "callout" }, withAddresses(reason))),
     el(
       "ul",
       { class: "reasons" },
@@ -167,7 +167,7 @@ function reasonItem(stack, resources, phase, reason, blockedCount = 0) {
       {},
       ...links(stack, resources),
       " ",
-      el("span", { class: "unseen" }, displayLabel(phase)),
+      el("span", { class: "visually-hidden" }, displayLabel(phase)),
       el("p", {}, withAddresses(reason)),
       blockedCount > 0
         ? el("p", { class: "hint" }, `Blocks ${count(blockedCount, "other resource")}.`)
@@ -264,7 +264,7 @@ export function renderResourceBlockers(stack, steps) {
       : null;
   return [
     el("h3", {}, below.length > 0 ? "Blocked by" : own.phase === "in_flight" ? "In progress" : "Status"),
-    el("p", { class: `why is-${own.phase}` }, own.reason),
+    el("p", { class: `blocker is-${own.phase}` }, own.reason),
     below.length > 0
       ? el(
           "ol",
