@@ -166,7 +166,8 @@ pub(crate) fn stale_endpoints(export: &Value, previous_owner: &str) -> Vec<Strin
     if !agents.is_empty() {
         warnings.push(format!(
             "{agents}: existing servers will not receive new or changed software deployments, \
-             because their agents keep polling {previous_owner}; replace the servers to fix this"
+             because their agents keep polling {previous_owner}; a server receives them only \
+             after it is replaced, which erases its local disks"
         ));
     }
     if !receivers.is_empty() {

@@ -20,7 +20,8 @@ use crate::{ADDRESS_KEY, notes, recorded};
 /// A placeholder key that is replaced with `DEFAULTS_COMMENT` after the template is serialized. The
 /// key precedes the properties whose values may be provider defaults.
 const DEFAULTS_MARKER: &str = "anneal:doubt";
-const DEFAULTS_COMMENT: &str = "# The properties below can be removed without changing the plan.";
+const DEFAULTS_COMMENT: &str =
+    "# The properties below may be provider defaults. Removing them changes nothing at present.";
 
 /// Generates the template that declares the imported `objects`. Stores the template in `generated`,
 /// and returns `generated`.

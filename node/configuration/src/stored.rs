@@ -53,8 +53,8 @@ impl<'a> Stored<'a> {
         unknown.map(|(address, _)| {
             Diagnostic::warning(format!(
                 "no plan can cancel the deletion of {address}, because the object may already \
-                 be gone. Let the deletion finish (resume the stack if it is paused) before you \
-                 declare the resource again"
+                 be gone. Anneal retries the deletion unless the stack is paused, and rejects an \
+                 apply that declares the resource until the outcome is known"
             ))
         })
     }

@@ -106,10 +106,8 @@ impl<'a> Operation<'a> {
         let objection = ownership::objection(&self.call, self.kind(), self.prior).await?;
         if let Some(reason) = &objection {
             let id = self.prior.physical_id.unwrap_or_default();
-            let remark = format!(
-                "the resource was removed from the stack, but {id} was left in the cloud \
-                     because {reason}"
-            );
+            let remark =
+                format!("{id} was removed from the state, but left in the cloud because {reason}");
             self.call.ctx.remark(&remark);
         }
         Ok(objection.is_some())

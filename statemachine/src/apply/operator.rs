@@ -162,9 +162,9 @@ impl ApplyContext<'_> {
         if let Some(holder) = self.other_holder(id, &physical_id) {
             let message = Message::ResolvedReassigned { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            // The operator has assigned the object to a different instance, so remove its previous
-            // owner, `holder`, from the state. If `holder` has a running action, only clear its
-            // physical id. That action will find no object.
+            // The physical id is a reusable name that the operator has assigned to `id`, so remove
+            // its previous owner, `holder`, from the state. If `holder` has a running action, only
+            // clear its physical id. That action will find no object.
             match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
                 None => self.forget(holder),

@@ -114,9 +114,9 @@ pub struct Policy {
     pub allow_destructive_repair: Option<bool>,
     /// Set if the resource only reads external data, like a Terraform data source.
     ///
-    /// The data is read again whenever a user submits the stack. Any deletion or replacement that
-    /// results from new data needs separate approval. A background drift check reports new data but
-    /// does not apply it.
+    /// The data is read again whenever a user submits the stack. The submission does not approve a
+    /// deletion or replacement that results from new data. A background drift check reports new
+    /// data but does not apply it.
     pub read_only: bool,
     /// Properties that are set on create and ignored afterwards, as JSON pointers. The empty
     /// pointer selects all properties. Only engines and the planner interpret these paths.
@@ -164,8 +164,8 @@ pub struct TypeTraits {
     /// The provider can find an object only by its physical id. If a create is interrupted before
     /// the id is known, an operator must state whether the object exists.
     pub by_id_only: bool,
-    /// Whether every change requires a new object. If such an object references a dependency that
-    /// is deleted and recreated, the object is deleted first and recreated last.
+    /// Whether an object is deleted before a referenced dependency that is replaced delete-first,
+    /// and recreated afterwards. Set only for types that cannot be updated in place.
     pub replace_only: bool,
     /// Whether provider calls keep running after their engine dies. Only engines on the same host
     /// can then determine the result. Must not be set for types that are host-bound or honour

@@ -248,8 +248,8 @@ fn insert_resource(
 /// Builds the index of dependents, and counts each resource's unsettled (not yet up-to-date)
 /// dependencies.
 ///
-/// Every dependency initially counts as unsettled, unless the resource still has a pending
-/// notification about it. Delivering that notification increments the count later.
+/// Every dependency initially counts as unsettled, unless the resource has yet to be notified that
+/// the dependency became unsettled. That notification increments the count later.
 fn link_resources(state: &mut State) -> Result<(), LoadError> {
     for (id, resource) in state.resources.iter_mut() {
         for required in &resource.row.requires {

@@ -38,8 +38,8 @@ impl ApplyContext<'_> {
         self.state.instance(current).row.drift.is_some() && self.repair_reported_drift(current)
     }
 
-    /// Removes one instance of the resource that has no object and will not be reused (see
-    /// `is_unusable`). Returns `true` if an instance was removed.
+    /// Removes one instance of the resource that has no object and is either obsolete or unusable
+    /// (see `is_unusable`). Returns `true` if an instance was removed.
     fn forget_absent(&mut self, id: ResourceId) -> bool {
         let leftover = self.state.instances_of(id).find(|instance| {
             self.state.instance(*instance).row.is_absent()

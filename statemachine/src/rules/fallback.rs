@@ -177,7 +177,7 @@ impl ApplyContext<'_> {
             return;
         };
         let row = &self.state.instance(current).row;
-        // If the old and the new object have different names, deleting the old object cannot have
+        // If physical ids are names and the two ids differ, deleting the old object cannot have
         // removed the new object, so no probe is needed.
         let is_distinct = row.traits.id_is_name && row.physical_id.as_ref() != deleted;
         if self.state.has(Feature::ProbeAfterReplacement)

@@ -100,7 +100,7 @@ impl Stage {
         self.rows.is_empty()
     }
 
-    /// Adds the resource changes of one database row, skipping those that were already applied.
+    /// Adds the resource changes of one database row, skipping those before position `row.done`.
     /// `first` is the position of `items[0]` within the whole staged change.
     pub(crate) fn add(&mut self, first: u32, items: Box<[StagedRow]>) {
         let mut items = VecDeque::from(items.into_vec());

@@ -136,8 +136,7 @@ fn check_files(files: &[Text], export: &Value) -> Result<(), ApiError> {
     };
     files.iter().find(differs).map_or(Ok(()), |file| {
         let name = &file.name;
-        let reason =
-            format!("File {name:?} belongs to the root stack; update the root stack to change it");
+        let reason = format!("A nested stack cannot change the root stack's file {name:?}");
         Err(unsupported(&reason))
     })
 }

@@ -26,7 +26,8 @@ use crate::{
 const DATA_TAG: &str = "snapshot";
 /// Time limit for creating a backup or an image, which copies a whole disk.
 const COPY_TIMEOUT: &str = "24h";
-const LOST_REASON: &str = "The snapshot's volume backups and server images are no longer available";
+const LOST_REASON: &str = "The snapshot's backups and images are no longer available to Anneal, \
+    because the stack that held them was deleted or abandoned";
 
 /// Describes how the data of a resource type is saved and restored.
 struct SavedType {

@@ -43,7 +43,7 @@ pub struct Prepared {
     /// The name and contents of each file to upload.
     pub files: Vec<(String, Vec<u8>)>,
     /// Describes an existing Terraform state that may already track objects of this configuration,
-    /// such as "the state in the backend".
+    /// such as "the state stored in the Terraform backend".
     pub terraform_state: Option<String>,
 }
 

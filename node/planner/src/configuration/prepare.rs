@@ -33,8 +33,8 @@ use crate::{
     },
 };
 
-/// A plan skips refreshing objects if the last complete drift check started within this many check
-/// intervals.
+/// A plan may skip refreshing objects if the last complete drift check started within this many
+/// check intervals.
 ///
 /// A check can take up to an interval to finish. Its result then remains the latest for another
 /// interval, until the next check finishes.

@@ -50,8 +50,7 @@ impl MemoryMonitor {
         }
     }
 
-    /// Returns the memory limit that is closest to being reached, or `None` if no limit can be
-    /// determined.
+    /// Returns the limit with the least free memory, or `None` if no limit can be determined.
     pub fn memory(&self) -> Option<Memory> {
         let process = self.process_usage();
         let allowed = self

@@ -107,7 +107,8 @@ pub(super) fn warnings(unknown: &[String], resources: &[v1::PreviewResource]) ->
     let warning = |path: &String| {
         let message = format!(
             "the preview is incomplete: the contents of {path} depend on a value that this \
-             update may change"
+             update may change, so the update may create or delete resources in {path} that the \
+             preview does not show"
         );
         super::incomplete_warning(path, message)
     };

@@ -53,7 +53,7 @@ pub(super) struct StackPlan {
     pub(super) varying: Vec<v1::PreviewResource>,
     /// Digests that are mixed into the plan id, so that the plan becomes stale if a value changes
     /// after the preview. They cover the Terraform attributes that the plan would overwrite, and
-    /// the results of read-only resources.
+    /// the new values that planned changes take from read-only resources.
     pub(super) value_digests: Vec<Digest>,
     /// Set if a provider failed to produce a plan. The plan cannot be applied in that case.
     pub(super) plan_error: Option<SubmitError>,

@@ -137,9 +137,9 @@ fn recorded(reference: &str, before: Option<&ParameterValues>) -> Result<Rc<Sour
     let source = before.and_then(|values| SourceStack::load(reference, values));
     source.map(Rc::new).ok_or_else(|| {
         format!(
-            "cannot read stack {reference}: a nested template that is evaluated during the \
-             apply can use only the outputs that were read at plan time. Read the outputs in the \
-             root template, and pass them to the nested template as parameters"
+            "cannot read stack {reference}: an automatic change can use only the outputs that \
+             the last update read. Read the outputs in the root template, and pass them to the \
+             nested template as parameters"
         )
     })
 }

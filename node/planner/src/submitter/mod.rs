@@ -466,6 +466,7 @@ impl Submitter {
     }
 
     /// Confirms leadership and catches up with the log, so that later reads are not stale.
+    /// Otherwise, a deposed leader could miss a stack, and a new leader an earlier response.
     ///
     /// # Errors
     ///

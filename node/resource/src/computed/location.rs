@@ -99,7 +99,8 @@ impl AppliedLocation {
                 return Err(Failure::refused(format!(
                     "the provider setting {pointer} has changed and no longer points to where this \
                      object was created. Restore the previous value. To use the new location, \
-                     remove the resource first, then change the setting and add the resource again"
+                     restore the value, remove the resource (which deletes the object), then \
+                     change the setting and add the resource again"
                 )));
             }
         }

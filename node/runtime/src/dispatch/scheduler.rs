@@ -144,7 +144,7 @@ impl Scheduler {
     }
 
     /// Stops tracking a finished assignment. If the assignment belongs to a chunk (a sequence of
-    /// calls on one engine), the engine's capacity stays reserved for the next call.
+    /// calls on one engine), the engine's capacity stays reserved for the next call, if any.
     fn untrack(&mut self, instance: InstanceId) {
         let Some(ended) = self.tracked.remove(&instance) else {
             return;

@@ -45,8 +45,8 @@ const MAX_SKIPPED_PER_TURN: usize = 256;
 /// Maximum number of unassignable work items that a scheduling pass may skip. This bounds how long
 /// the state lock is held. The next pass resumes with the next stack.
 const MAX_SKIPPED_PER_SELECTION: usize = 1_024;
-/// Maximum number of dependents that may be assigned together with a resource. Such a chunk runs
-/// sequentially on one engine, so a larger set finishes sooner if spread across engines.
+/// If a resource has more dependents than this, none of them joins its chunk. A chunk runs
+/// sequentially on one engine, so that many dependents finish sooner if spread across engines.
 const MAX_CHUNK_FAN_OUT: usize = MAX_CHUNK_STEPS;
 /// While a small stack is active, each other stack may use only `1 / CONTENDED_SHARE_DIVISOR` of
 /// the engines' `LoadKind::Inline` capacity. This keeps the small stack out of long queues.

@@ -219,7 +219,7 @@ impl Handover<'_> {
 /// Returns the predecessors of `instance`: the older instances of the same resource and type that
 /// have an object and no running action. A rollback would restore the last entry.
 ///
-/// Returns `None` if `instance` is itself obsolete.
+/// Returns `None` if `instance` has itself been replaced.
 fn predecessors(
     state: &StateMachine,
     instance: InstanceId,

@@ -46,7 +46,8 @@ pub trait LateEvaluator: Send + Sync {
 }
 
 /// Adds a gRPC service through which other members can use `evaluator`. Also wraps the Terraform
-/// provider in `providers`, to fill in ephemeral and write-only arguments before each call.
+/// provider in `providers`, to fill in late inputs, including expiring credentials, before each
+/// call.
 pub fn mount(
     replica: &Replica,
     evaluator: Arc<dyn LateEvaluator>,

@@ -47,9 +47,9 @@ impl Relay {
         stack.ok_or_else(|| transient("the resource's stack was not found".to_owned()))
     }
 
-    /// Requests the values of a resource's ephemeral and write-only arguments. The request goes to
-    /// the member that planned `stack`, with the leader as a fallback. A failure means that no
-    /// object was changed.
+    /// Requests the call-time arguments of a resource or a provider. The request goes to the member
+    /// that planned `stack`, with the leader as a fallback. A failure means that no object was
+    /// changed.
     pub(super) async fn request(
         &self,
         stack: StackId,

@@ -46,8 +46,8 @@ pub trait LeaderConnector: Send + Sync {
     /// Subscribes to the id of the leader, as known to this member.
     fn leader(&self) -> watch::Receiver<Option<u64>>;
 
-    /// Registers an engine on this member's host, replacing any earlier registration. Waits until
-    /// the new registration is visible in the local replica, and returns its id.
+    /// Registers an engine on this member's host, replacing the registration in the local replica.
+    /// Waits until the new registration is visible in that replica, and returns its id.
     async fn register(
         &self,
         leader: u64,

@@ -180,8 +180,8 @@ impl ResourceType for Container {
         };
         if !is_own(call, &container, record) {
             call.ctx.remark(&format!(
-                "the resource was removed from the stack, but container `{id}` was left in the \
-                 cloud because it lacks this resource's ownership tag"
+                "container `{id}` was removed from the state, but left in the cloud \
+                 because it lacks this resource's ownership tag"
             ));
         } else if record.is_some_and(|record| record.own[PURGE] == true) {
             super::purge(call, id).await?;

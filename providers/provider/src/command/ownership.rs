@@ -133,7 +133,7 @@ pub(super) fn confirm_absence(
             "`read` found no object, but may have lost access: the namespace's Unix user, its \
              environment or a secret has changed since the object was created. If the object \
              still exists, undo that change. Otherwise, have it recreated with `anneal resource \
-             mark`, or confirm its deletion with `anneal resource resolve --absent`",
+             mark`, or end a failed deletion with `anneal resource resolve --absent`",
         )));
     }
     Ok(ReadOutcome::Absent)

@@ -159,7 +159,7 @@ pub(super) fn sync_parent(path: &Path) -> io::Result<()> {
 pub(super) fn expired_error() -> Failure {
     Failure::nothing_done(
         FailureClass::Aborted,
-        "the file operation was not started because it timed out or the engine's lease expired",
+        "the file operation was stopped, because its deadline or the engine's lease expired",
     )
 }
 

@@ -176,9 +176,9 @@ impl ApplyContext<'_> {
     /// reported that the object belongs to instance `id`, but the state records `holder` as the
     /// owner.
     ///
-    /// If `holder` has not changed since the action started, the report is newer, so `holder` has
-    /// lost its object and is removed. Otherwise, the owner is unclear: marks `id` as `Unknown` for
-    /// another probe, and returns `true`.
+    /// Only one object can have the name. If `holder` has no running action and has not changed
+    /// since this action started, `holder` has lost its object and is removed. Otherwise, the owner
+    /// is unclear: marks `id` as `Unknown` for another probe, and returns `true`.
     fn handle_name_conflict(&mut self, id: InstanceId, token: Token, holder: InstanceId) -> bool {
         let row = &self.state.instance(holder).row;
         if row.in_flight().is_none() && row.last_change < token.0 {

@@ -35,8 +35,8 @@ pub(super) fn is_gate(state: &State, id: ResourceId) -> bool {
     state.has(Feature::CompositeHooks) && state.resource(id).row.name.ends_with(GATE_SUFFIX)
 }
 
-/// Returns the internal resource `{name}//hooks`, if any. The hooks of the group or nested template
-/// `name` are attached to that resource.
+/// Returns the internal resource `{name}//hooks`, if any. That resource carries the hooks that
+/// pause before the contents of the group or nested template `name` change.
 fn gate_of(state: &State, stack: StackId, name: &str) -> Option<ResourceId> {
     let names = &state.stack(stack).names;
     let gate = names.get(format!("{name}{GATE_SUFFIX}").as_str()).copied();

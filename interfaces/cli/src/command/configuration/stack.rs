@@ -67,8 +67,8 @@ pub(crate) async fn stack_of_directory(
             ),
             format!(
                 "to use a separate stack, pass --stack with another name. If you moved the \
-                 configuration, apply with --stack {} --tag '' to clear the recorded location \
-                 and the stack's other tags",
+                 configuration, apply with --stack {} --tag '' to record the new location (this \
+                 also removes the stack's other tags)",
                 name.name
             ),
         )),

@@ -82,8 +82,9 @@ fn check_stored_parameters_are_safe(received: &ReceivedSubmission) -> Result<(),
     let uses_stored = header.keep_absent || header.verb() == v1::Verb::Patch;
     if header.nested_update.is_some() || (has_source && uses_stored) {
         return Err(permission_denied(
-            "a plan that reuses the stack's stored parameters requires the operator role, because \
-             it could reveal secrets: submit the whole template with `anneal plan TEMPLATE`",
+            "a plan that combines a changed template with the stack's stored parameters requires \
+             the operator role, because it could reveal secrets: plan the whole template \
+             with `anneal plan TEMPLATE`",
         ));
     }
     Ok(())
