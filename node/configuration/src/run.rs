@@ -45,7 +45,7 @@ const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check
 
 /// The plugin selected for each provider. Each value is the JSON stored under `$program` in that
 /// provider's configuration.
-type Programs = BTreeMap<ProviderAddress, Json>;
+type PluginBuilds = BTreeMap<ProviderAddress, Json>;
 
 pub(crate) struct Run<'a> {
     pub(crate) request: &'a ConfigurationRequest<'a>,
@@ -64,7 +64,7 @@ pub(crate) struct Run<'a> {
 struct Session<'a> {
     context: Context<'a>,
     stored: &'a Stored<'a>,
-    programs: Programs,
+    programs: PluginBuilds,
     lock_file: Option<String>,
 }
 
@@ -230,7 +230,7 @@ impl Run<'_> {
         config: &Config,
         host: &TrackingHost,
         stored: &Stored<'_>,
-    ) -> Result<(State, Plugins, Programs), Failure> {
+    ) -> Result<(State, Plugins, PluginBuilds), Failure> {
         let policy = self.request.policy;
         namespace::check_config(policy, config, self.configuration.destroy)?;
         let mut options = PluginOptions {

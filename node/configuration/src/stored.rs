@@ -8,7 +8,7 @@ use anneal_definition::provider::{DIRECTORY_KEY, PLUGIN_KEY, PREFIX, ProviderCon
 use anneal_definition::{KnownValue, Lookup};
 use anneal_hcl_compile::{InstanceRecord, is_auxiliary, output_value};
 use anneal_hcl_config::address::{InstanceAddress, ProviderConfigAddress, ResourceMode};
-use anneal_hcl_host::providers::StoredPrograms;
+use anneal_hcl_host::providers::StoredPluginBuilds;
 use anneal_hcl_plan::{
     ProviderInstance, Providers, ResourceIdentity, State, StateObject, resource_schema,
 };
@@ -83,8 +83,8 @@ impl<'a> Stored<'a> {
 
     /// Maps each provider in `state` to the plugin with which the stack's objects were last
     /// applied.
-    pub(crate) fn programs(&self, state: &State) -> StoredPrograms {
-        let mut programs = StoredPrograms::new();
+    pub(crate) fn programs(&self, state: &State) -> StoredPluginBuilds {
+        let mut programs = StoredPluginBuilds::new();
         for (address, object) in &state.resources {
             let program = programs.entry(object.provider.config.provider.clone());
             program.or_insert_with(|| {

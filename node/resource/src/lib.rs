@@ -4,15 +4,15 @@
 //! request, and masks the same secrets, as the action that follows. The crate does not depend on
 //! submissions, assignments or leases, and never changes an object.
 
-pub mod along;
+pub mod cascade;
 pub mod compliance;
 pub mod computed;
 pub mod config;
 pub mod credentials;
+pub mod external_read;
 pub mod ignore;
 pub mod mask;
 pub mod parameters;
-pub mod refer;
 pub mod sandbox;
 pub mod secrets;
 pub mod tokens;

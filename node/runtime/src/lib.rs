@@ -3,7 +3,7 @@
 //!
 //! [`engine::start`] is the entry point. This crate knows nothing of submissions or the client API.
 //! This crate reaches the planner only through [`dispatch::AutoReviser`] and
-//! [`execute::ReplacedAlong`].
+//! [`execute::CascadeLookup`].
 
 mod budget;
 pub mod dispatch;

@@ -21,7 +21,7 @@ const CERTIFICATE_BACKDATING_MS: u64 = 5 * 60 * 1000;
 /// Selects which credentials of the previous cluster stay valid after a restore. By default, none
 /// do.
 #[derive(Clone, Debug, Default)]
-pub struct KeptCredentials {
+pub struct RetainedCredentials {
     /// Keep every token in the backup.
     pub all_tokens: bool,
     /// Keep the tokens with these ids.
@@ -30,7 +30,7 @@ pub struct KeptCredentials {
     pub certificates: bool,
 }
 
-impl KeptCredentials {
+impl RetainedCredentials {
     pub(super) fn all() -> Self {
         Self {
             all_tokens: true,

@@ -75,8 +75,8 @@ async fn join(
     };
     let mut logged: HashMap<&str, (String, Instant)> = HashMap::new();
     loop {
-        for asked in &config.join {
-            match admit(channels, asked, request.clone()).await {
+        for join_address in &config.join {
+            match admit(channels, join_address, request.clone()).await {
                 Ok((cluster_id, member_id)) => {
                     return Ok(Identity {
                         cluster_id,
@@ -95,16 +95,16 @@ async fn join(
                 }
                 Err(status) => {
                     let reason = root_cause(&status);
-                    let last_logged = logged.get(asked.as_str());
+                    let last_logged = logged.get(join_address.as_str());
                     if last_logged
                         .is_none_or(|(of, at)| *of != reason || at.elapsed() > LOG_REPEAT_INTERVAL)
                     {
                         tracing::warn!(
-                            asked,
+                            asked = join_address,
                             error = reason,
                             "failed to join the cluster; retrying"
                         );
-                        logged.insert(asked, (reason, Instant::now()));
+                        logged.insert(join_address, (reason, Instant::now()));
                     }
                 }
             }

@@ -59,7 +59,7 @@ use tokio::{
 use tokio_util::sync::CancellationToken;
 
 pub use config::{Config, LISTEN, check};
-pub use credentials::KeptCredentials;
+pub use credentials::RetainedCredentials;
 pub(crate) use encryption::read_keys;
 pub use encryption::{Encryption, KeyError, KeySource};
 pub use key::{MissingKey, stack_names};

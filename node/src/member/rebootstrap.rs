@@ -38,7 +38,7 @@ use anneal_telemetry::{clock::now_ms, totals::Totals};
 use openraft::storage::RaftLogStorage;
 
 use super::{
-    Config, Encryption, MemberError, config, credentials::KeptCredentials, identity::FOUNDER,
+    Config, Encryption, MemberError, config, credentials::RetainedCredentials, identity::FOUNDER,
     key::open_keys, open_files,
 };
 
@@ -125,9 +125,9 @@ pub async fn restore(
     config: &Config,
     by: &str,
 ) -> Result<RebootstrapSummary, MemberError> {
-    let kept = KeptCredentials {
+    let kept = RetainedCredentials {
         all_tokens: false,
-        ..KeptCredentials::all()
+        ..RetainedCredentials::all()
     };
     restore_keeping(backup, config, &kept, by).await
 }
@@ -142,7 +142,7 @@ pub async fn restore(
 pub async fn restore_keeping(
     backup: &Path,
     config: &Config,
-    kept: &KeptCredentials,
+    kept: &RetainedCredentials,
     by: &str,
 ) -> Result<RebootstrapSummary, MemberError> {
     let target = &config.data_dir;
@@ -238,7 +238,7 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
     let audit = audit_entry(by, "recover", description);
     // Keep all credentials. An old backup could revive credentials that were revoked since, but a
     // surviving member's log can lack only the most recent revocations.
-    let kept = (&KeptCredentials::all(), by);
+    let kept = (&RetainedCredentials::all(), by);
     let mut summary =
         bootstrap_from_rows(&staging, config, &identity.cluster_id, known, kept, audit).await?;
     summary.uncommitted = last.saturating_sub(committed.map_or(0, |committed| committed.index));
@@ -296,7 +296,7 @@ async fn bootstrap_from_rows(
     config: &Config,
     previous_cluster_id: &str,
     previous_addresses: Vec<String>,
-    (kept, by): (&KeptCredentials, &str),
+    (kept, by): (&RetainedCredentials, &str),
     audit: CommandKind,
 ) -> Result<RebootstrapSummary, MemberError> {
     let directory = Arc::clone(&staging.directory);

@@ -1,6 +1,7 @@
 //! Integration tests of a cluster member.
 
 mod addresses;
+mod authorization;
 mod callers;
 mod certificate;
 mod cluster;
@@ -41,4 +42,3 @@ mod service_reads;
 mod signals;
 mod storm;
 mod web;
-mod who_may_call;

@@ -192,7 +192,7 @@ proptest! {
     }
 
     #[test]
-    fn what_members_send_each_other(bytes in malformed_bytes()) {
+    fn peer_messages_are_rejected_or_round_trip(bytes in malformed_bytes()) {
         check_message_round_trip::<log::Entry, _>(&bytes, raft::read_entry, raft::entry)?;
         check_message_round_trip::<log::StoredMembership, _>(&bytes, raft::read_stored_membership, raft::stored_membership)?;
         check_message_round_trip::<wire::AppendRequest, _>(&bytes, peer::read_append_request, peer::append_request)?;

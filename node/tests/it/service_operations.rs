@@ -21,11 +21,11 @@ parameters:
   word: {type: string, default: hello}
   name: {type: string, default: you}
 resources:
-  said:
+  greeting:
     type: OS::Heat::Value
     properties: {value: {list_join: [' ', [{get_param: word}, {get_param: name}]]}}
 outputs:
-  said: {value: {get_attr: [said, value]}}
+  greeting: {value: {get_attr: [greeting, value]}}
 ";
 
 /// Waits for the stack to converge after an operation that returns a `ChangeReply`.
@@ -228,7 +228,7 @@ fn heat_export(page: &str, member: &str, more: serde_json::Value) -> Submission 
             "type": "OS::Heat::WaitCondition",
             "properties": {"handle": {"get_resource": "handle"}, "timeout": 3600},
         },
-        "told": {
+        "deployment": {
             "type": "OS::Heat::SoftwareDeployment",
             "properties": {"server": "s-1", "config": "true"},
         },
@@ -252,7 +252,7 @@ fn heat_export(page: &str, member: &str, more: serde_json::Value) -> Submission 
             "secret": of(Some("web-secret"), json!({"value": "xyzzy"})),
             "handle": of(Some("h-1"), json!({})),
             "ready": of(None, json!({})),
-            "told": of(Some("d-1"), json!({})),
+            "deployment": of(Some("d-1"), json!({})),
             "group": {"resources": {"1": of(Some(member), json!({}))}},
         },
     });
@@ -555,14 +555,14 @@ async fn unhealthy_mark_can_be_cleared() {
         let request = v1::MarkHealthRequest {
             request_id: id().to_string(),
             stack: "web".into(),
-            name: "said".into(),
+            name: "greeting".into(),
             unhealthy,
             reason: reason.into(),
             with_next_change: true,
             ..Default::default()
         };
         resources.mark_health(request).await.unwrap();
-        let name = ResourceName::new(web(), "said");
+        let name = ResourceName::new(web(), "greeting");
         let shown = world.client.show_resource(&name, Read::default()).await;
         let shown = shown.unwrap();
         (shown.last_action, shown.last_action_status, shown.failure)

@@ -341,13 +341,13 @@ impl Provider for WorkerProvider {
             // The worker cannot read objects of this resource type. Assume that the object is
             // unchanged, and return its last stored state.
             let prior = request.prior;
-            let made = ObjectState {
+            let object = ObjectState {
                 physical_id: prior.physical_id.unwrap_or(&ctx.instance_id).to_owned(),
                 attributes: prior.attributes.cloned().unwrap_or_default(),
                 private: Bytes::copy_from_slice(prior.private),
                 ..ObjectState::default()
             };
-            return Ok(Observed::present(made, Vec::new()));
+            return Ok(Observed::present(object, Vec::new()));
         }
         self.read_object(ctx, request, Action::Unspecified).await
     }
@@ -406,8 +406,8 @@ fn encode_prior(schema: &TypeSchema, prior: Prior<'_>) -> proto::Known {
     }
 }
 
-fn decode_object(ctx: &CallContext, made: proto::Made) -> Result<ObjectState, Failure> {
-    let attributes = match made.attributes_json.as_str() {
+fn decode_object(ctx: &CallContext, object: proto::Made) -> Result<ObjectState, Failure> {
+    let attributes = match object.attributes_json.as_str() {
         "" => Values::new(),
         text => serde_json::from_str(text).map_err(|error| {
             let message = format!("the worker's response contains invalid attributes: {error}");
@@ -415,14 +415,14 @@ fn decode_object(ctx: &CallContext, made: proto::Made) -> Result<ObjectState, Fa
         })?,
     };
     Ok(ObjectState {
-        physical_id: match made.id.is_empty() {
+        physical_id: match object.id.is_empty() {
             true => ctx.instance_id.clone(),
-            false => made.id,
+            false => object.id,
         },
         reference_id: None,
         attributes,
-        secret_attributes: made.secret,
-        private: made.private,
+        secret_attributes: object.secret,
+        private: object.private,
     })
 }
 

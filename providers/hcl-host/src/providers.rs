@@ -48,7 +48,7 @@ pub type Requirements = BTreeMap<ProviderAddress, VersionConstraints>;
 /// The Terraform providers that a stack's existing objects use. Each provider maps to the JSON that
 /// identifies its previously selected plugin build (see [`Plugins::program`]), or to `None` if the
 /// build is unknown.
-pub type StoredPrograms = BTreeMap<ProviderAddress, Option<serde_json::Value>>;
+pub type StoredPluginBuilds = BTreeMap<ProviderAddress, Option<serde_json::Value>>;
 
 /// The provider plugins of a configuration. Dropping this value stops their processes, or returns
 /// them to their [`PluginPool`].
@@ -78,13 +78,13 @@ impl Plugins {
             max_idle: 0,
             ..PoolLimits::default()
         })?;
-        Self::with_processes(processes, requirements, &StoredPrograms::new(), options)
+        Self::with_processes(processes, requirements, &StoredPluginBuilds::new(), options)
     }
 
     fn with_processes(
         processes: Arc<Processes>,
         requirements: &Requirements,
-        stored: &StoredPrograms,
+        stored: &StoredPluginBuilds,
         options: &PluginOptions,
     ) -> Result<Self, Diagnostics> {
         let installer = Installer::new(options)?;

@@ -16,7 +16,7 @@ use serde_json::{Value, json};
 use self::fields::{ACTION_LISTS, AlarmFields};
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::{Collection, malformed};
 use crate::object::compare::{Comparison, mismatch};
 use crate::object::descriptor::{TypeDescriptor, id, resolve_ids};
@@ -85,7 +85,7 @@ fn with_id(mut alarm: Value) -> Value {
 async fn resolved(call: &Call<'_>, properties: &Values) -> Result<Values, Failure> {
     let mut properties = properties.clone();
     if let Some(pool) = properties.get_mut("pool") {
-        *pool = resolve_ids(call, Named::Pool, pool).await?;
+        *pool = resolve_ids(call, ReferenceKind::Pool, pool).await?;
     }
     Ok(properties)
 }

@@ -6,7 +6,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::with_parent_id;
 use crate::object::Leftovers;
 use crate::object::descriptor::{TypeDescriptor, resolve_ids, set_name_and_tag};
@@ -20,7 +20,7 @@ pub(crate) struct ChildType {
     pub(crate) descriptor: TypeDescriptor,
     /// How the template refers to the parent object, as `(property name, kind of parent)`. The kind
     /// is used to resolve a name to an ID, and is `None` if the property accepts only IDs.
-    pub(crate) parent: (&'static str, Option<Named>),
+    pub(crate) parent: (&'static str, Option<ReferenceKind>),
     pub(crate) after: &'static [ImplicitDependency],
     /// Whether the object must be deleted before its replacement is created.
     pub(crate) deletes_first: bool,

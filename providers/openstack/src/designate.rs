@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use crate::child::child_import_id;
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::{Collection, malformed, with_parent_id};
 use crate::label::{label, restore_name};
 use crate::object::compare::{Comparison, by_fields};
@@ -233,7 +233,7 @@ async fn zone_id(call: &Call<'_>, properties: &Values) -> Result<String, Failure
     let zone = properties.get("zone").and_then(Value::as_str);
     let zone = zone.filter(|zone| !zone.is_empty());
     let zone = zone.ok_or_else(|| Failure::refused("property `zone` must not be empty"))?;
-    call.cloud.resolve_name(Named::Zone, zone).await
+    call.cloud.resolve_name(ReferenceKind::Zone, zone).await
 }
 
 fn declared_name(properties: &Values) -> Option<&str> {

@@ -55,11 +55,12 @@ impl Flow<'_> {
             .cache_object(&self.descriptor().collection, &object);
         let type_data = object[TYPE_DATA].clone();
         let all: BTreeSet<String> = properties.keys().cloned().collect();
-        let made = async {
+        let completion = async {
             let object = self.apply_declared_name(object, properties).await?;
             self.finish(object, properties, &all, None).await
         };
-        made.await
+        completion
+            .await
             .map(Applied::Done)
             .map_err(|failure| self.failure_after_create(&physical_id, type_data, failure))
     }
@@ -72,12 +73,12 @@ impl Flow<'_> {
         was_suspended: bool,
         suspend: bool,
     ) -> Result<Applied, Failure> {
-        if let Applied::Done(made) = &applied
+        if let Applied::Done(object) = &applied
             && (was_suspended || suspend)
         {
             let was_suspended = self
                 .kind
-                .set_suspended(&self.call, &made.physical_id, suspend)
+                .set_suspended(&self.call, &object.physical_id, suspend)
                 .await;
             was_suspended
                 .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
@@ -129,12 +130,12 @@ impl Flow<'_> {
                     own: type_data,
                     ..self.incomplete_record()
                 };
-                let made = ObjectState {
+                let object = ObjectState {
                     physical_id: physical_id.to_owned(),
                     private: record.to_bytes(),
                     ..ObjectState::default()
                 };
-                Failure::left_behind(class, made, failure.message).after(retry_after)
+                Failure::left_behind(class, object, failure.message).after(retry_after)
             }
         }
     }
@@ -513,7 +514,7 @@ impl Flow<'_> {
                 && self.stage(&object) == Stage::Ready
                 && self.kind.is_complete(&object, properties)
         });
-        let made = match completed_properties {
+        let state = match completed_properties {
             Some(properties) => {
                 self.build_result(&object, properties, Some(&record))
                     .await?
@@ -527,7 +528,7 @@ impl Flow<'_> {
         };
         let as_aimed = completed_properties.is_some();
         Ok(Observed::Present(Box::new(Found {
-            made,
+            made: state,
             as_aimed,
             differences: Vec::new(),
         })))

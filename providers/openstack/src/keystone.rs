@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::Leftovers;
 use crate::object::descriptor::{Field, TypeDescriptor, resolve_ids};
@@ -41,8 +41,8 @@ const ROWS: &[TypeDescriptor] = &[
         "projects",
         "project",
         &[
-            Field::id_of("domain", "domain_id", Named::Domain),
-            Field::id_of("parent", "parent_id", Named::Project),
+            Field::id_of("domain", "domain_id", ReferenceKind::Domain),
+            Field::id_of("parent", "parent_id", ReferenceKind::Project),
         ],
     ),
     row(
@@ -52,7 +52,7 @@ const ROWS: &[TypeDescriptor] = &[
         &[Field::id_of(
             "parent_region",
             "parent_region_id",
-            Named::Region,
+            ReferenceKind::Region,
         )],
     ),
     row("OS::Keystone::Service", "services", "service", &[]),
@@ -61,8 +61,8 @@ const ROWS: &[TypeDescriptor] = &[
         "endpoints",
         "endpoint",
         &[
-            Field::id_of("region", "region_id", Named::Region),
-            Field::id_of("service", "service_id", Named::Service),
+            Field::id_of("region", "region_id", ReferenceKind::Region),
+            Field::id_of("service", "service_id", ReferenceKind::Service),
         ],
     ),
 ];
@@ -72,7 +72,7 @@ const ROLE: TypeDescriptor = row(
     "OS::Keystone::Role",
     "roles",
     "role",
-    &[Field::id_of("domain", "domain_id", Named::Domain)],
+    &[Field::id_of("domain", "domain_id", ReferenceKind::Domain)],
 );
 
 /// Returns the Keystone resource types.
@@ -140,7 +140,7 @@ impl ResourceType for Role {
         let Some(domain) = properties.and_then(|properties| properties.get("domain")) else {
             return tag::find(self, call, properties).await;
         };
-        let domain = resolve_ids(call, Named::Domain, domain).await?;
+        let domain = resolve_ids(call, ReferenceKind::Domain, domain).await?;
         let query = format!(
             "domain_id={}",
             url_encode(domain.as_str().unwrap_or_default())
@@ -151,7 +151,10 @@ impl ResourceType for Role {
 
     async fn leftovers(&self, call: &Call<'_>, properties: &Values) -> Result<Leftovers, Failure> {
         let domain = properties.get("domain").cloned().unwrap_or_default();
-        let query = match resolve_ids(call, Named::Domain, &domain).await?.as_str() {
+        let query = match resolve_ids(call, ReferenceKind::Domain, &domain)
+            .await?
+            .as_str()
+        {
             None | Some("") => String::new(),
             Some(domain) => format!("domain_id={}", url_encode(domain)),
         };

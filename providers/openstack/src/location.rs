@@ -96,10 +96,10 @@ impl Location {
     }
 
     /// Saves this `Location` in `made.private`, the provider's own data about the object.
-    pub(crate) fn store(&self, made: &mut ObjectState) {
-        if let Ok(mut data) = serde_json::from_slice::<Values>(&made.private) {
+    pub(crate) fn store(&self, object: &mut ObjectState) {
+        if let Ok(mut data) = serde_json::from_slice::<Values>(&object.private) {
             data.insert(KEY.to_owned(), json!(self));
-            made.private = Value::Object(data).to_string().into();
+            object.private = Value::Object(data).to_string().into();
         }
     }
 }

@@ -6,7 +6,7 @@
 use anneal_provider::{Diagnostic, PropertyPath, TypeSchema, Values};
 
 use crate::child::ChildType;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::neutron::one_of;
 use crate::object::ResourceType;
@@ -45,7 +45,7 @@ const fn without_status(object: TypeDescriptor) -> TypeDescriptor {
     }
 }
 
-const PROJECT: Field = Field::id_of("tenant_id", "project_id", Named::Project);
+const PROJECT: Field = Field::id_of("tenant_id", "project_id", ReferenceKind::Project);
 
 const ROWS: &[TypeDescriptor] = &[
     row(
@@ -53,8 +53,8 @@ const ROWS: &[TypeDescriptor] = &[
         Collection::balancer("lbaas/loadbalancers", "loadbalancer", "loadbalancers"),
         TagLocation::Description,
         &[
-            Field::id_of("vip_subnet", "vip_subnet_id", Named::Subnet),
-            Field::id_of("flavor", "flavor_id", Named::BalancerFlavor),
+            Field::id_of("vip_subnet", "vip_subnet_id", ReferenceKind::Subnet),
+            Field::id_of("flavor", "flavor_id", ReferenceKind::BalancerFlavor),
             PROJECT,
         ],
     ),
@@ -63,8 +63,12 @@ const ROWS: &[TypeDescriptor] = &[
         Collection::balancer("lbaas/listeners", "listener", "listeners"),
         TagLocation::Description,
         &[
-            Field::id_of("loadbalancer", "loadbalancer_id", Named::LoadBalancer),
-            Field::id_of("default_pool", "default_pool_id", Named::Pool),
+            Field::id_of(
+                "loadbalancer",
+                "loadbalancer_id",
+                ReferenceKind::LoadBalancer,
+            ),
+            Field::id_of("default_pool", "default_pool_id", ReferenceKind::Pool),
             Field::or_null("default_tls_container_ref"),
             PROJECT,
         ],
@@ -74,7 +78,7 @@ const ROWS: &[TypeDescriptor] = &[
         Collection::balancer("lbaas/healthmonitors", "healthmonitor", "healthmonitors"),
         TagLocation::Name,
         &[
-            Field::id_of("pool", "pool_id", Named::Pool),
+            Field::id_of("pool", "pool_id", ReferenceKind::Pool),
             Field::or_null("expected_codes"),
             Field::or_null("http_method"),
             Field::or_null("url_path"),
@@ -86,8 +90,8 @@ const ROWS: &[TypeDescriptor] = &[
         Collection::balancer("lbaas/l7policies", "l7policy", "l7policies"),
         TagLocation::Description,
         &[
-            Field::id_of("listener", "listener_id", Named::Listener),
-            Field::id_of("redirect_pool", "redirect_pool_id", Named::Pool),
+            Field::id_of("listener", "listener_id", ReferenceKind::Listener),
+            Field::id_of("redirect_pool", "redirect_pool_id", ReferenceKind::Pool),
             Field::or_null("redirect_url"),
         ],
     ),
@@ -96,8 +100,12 @@ const ROWS: &[TypeDescriptor] = &[
         Collection::balancer("lbaas/pools", "pool", "pools"),
         TagLocation::Description,
         &[
-            Field::id_of("listener", "listener_id", Named::Listener),
-            Field::id_of("loadbalancer", "loadbalancer_id", Named::LoadBalancer),
+            Field::id_of("listener", "listener_id", ReferenceKind::Listener),
+            Field::id_of(
+                "loadbalancer",
+                "loadbalancer_id",
+                ReferenceKind::LoadBalancer,
+            ),
             Field::or_null("session_persistence"),
         ],
     ),
@@ -108,7 +116,7 @@ const ROWS: &[TypeDescriptor] = &[
         &[Field::id_of(
             "flavor_profile",
             "flavor_profile_id",
-            Named::FlavorProfile,
+            ReferenceKind::FlavorProfile,
         )],
     )),
     without_status(row(
@@ -127,10 +135,10 @@ const CHILD_TYPES: &[ChildType] = &[
             TagLocation::Name,
             &[
                 Field::custom("pool"),
-                Field::id_of("subnet", "subnet_id", Named::Subnet),
+                Field::id_of("subnet", "subnet_id", ReferenceKind::Subnet),
             ],
         ),
-        parent: ("pool", Some(Named::Pool)),
+        parent: ("pool", Some(ReferenceKind::Pool)),
         after: &[],
         // Delete a pool member before creating its replacement, because a pool cannot contain the
         // same address and port twice.
@@ -143,7 +151,7 @@ const CHILD_TYPES: &[ChildType] = &[
             TagLocation::UniqueFields(&["type", "compare_type", "key", "value"]),
             &[Field::custom("l7policy"), Field::or_null("key")],
         ),
-        parent: ("l7policy", Some(Named::L7Policy)),
+        parent: ("l7policy", Some(ReferenceKind::L7Policy)),
         after: &[],
         deletes_first: false,
     },

@@ -113,33 +113,33 @@ impl<'a> Operation<'a> {
         Ok(objection.is_some())
     }
 
-    /// Adds the object's location (project, region and endpoints) to the private data in `made`.
+    /// Adds the object's location (project, region and endpoints) to the private data in `object`.
     ///
     /// For some types, the template function `get_resource` returns an attribute instead of the ID.
     /// For those, also sets `reference_id` to that attribute.
-    fn annotate(&self, made: &mut ObjectState) {
-        self.location.store(made);
+    fn annotate(&self, object: &mut ObjectState) {
+        self.location.store(object);
         if let Reference::Attribute(name) = &self.call.schema.reference {
-            let value = made.attributes.get(name).and_then(|it| it.as_str());
-            made.reference_id = value.map(str::to_owned);
+            let value = object.attributes.get(name).and_then(|it| it.as_str());
+            object.reference_id = value.map(str::to_owned);
         }
     }
 
     /// Stores the location in an object's private data.
-    pub(crate) fn with_location(&self, mut made: ObjectState) -> ObjectState {
-        self.annotate(&mut made);
-        made
+    pub(crate) fn with_location(&self, mut object: ObjectState) -> ObjectState {
+        self.annotate(&mut object);
+        object
     }
 
     /// Records the object's project, region and endpoints in the result of a create or update. Also
     /// does so if the call failed and left a partially created object.
     pub(crate) fn applied(&self, mut result: Result<Applied, Failure>) -> Result<Applied, Failure> {
         match &mut result {
-            Ok(Applied::Done(made)) => self.annotate(made),
+            Ok(Applied::Done(object)) => self.annotate(object),
             Err(Failure {
-                verdict: FailureEffect::LeftBehind(made),
+                verdict: FailureEffect::LeftBehind(object),
                 ..
-            }) => self.annotate(made),
+            }) => self.annotate(object),
             _ => {}
         }
         result

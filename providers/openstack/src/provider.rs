@@ -373,9 +373,9 @@ impl Provider for OpenStackProvider {
         let exported: Values = serde_json::from_slice(request.private).unwrap_or_default();
         let id = flow.kind.exported_id(&exported);
         let id = id.as_deref().unwrap_or(request.physical_id);
-        let mut made = flow.import_object(id, request.private, &properties).await?;
-        flow.kind.restore_exported(&mut made, &exported);
-        Ok(operation.with_location(made))
+        let mut imported = flow.import_object(id, request.private, &properties).await?;
+        flow.kind.restore_exported(&mut imported, &exported);
+        Ok(operation.with_location(imported))
     }
 
     async fn hand_over(

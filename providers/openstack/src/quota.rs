@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::flow::names_only;
 use crate::object::Leftovers;
@@ -69,7 +69,7 @@ struct Quota(&'static TypeDescriptor);
 impl Quota {
     async fn project(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
         let reference = properties.get("project").cloned().unwrap_or_default();
-        let project = resolve_ids(call, Named::Project, &reference).await?;
+        let project = resolve_ids(call, ReferenceKind::Project, &reference).await?;
         Ok(project.as_str().unwrap_or_default().to_owned())
     }
 

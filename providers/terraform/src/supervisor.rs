@@ -2,15 +2,15 @@
 //! the responses to apply calls. A supervisor outlives the engines that connect to it.
 //!
 //! Messages are forwarded unparsed, except for the errors in responses. Compatibility between
-//! releases depends only on [`message`] and on the file layout in [`place`].
+//! releases depends only on [`message`] and on the file layout in [`layout`].
 
 mod busy;
 mod call_files;
 mod calls;
 mod launch;
+mod layout;
 pub(crate) mod message;
 mod output;
-mod place;
 mod plugin;
 mod process;
 mod sandboxed;
@@ -19,7 +19,7 @@ mod start_error;
 
 pub(crate) use calls::{decode_record, remove_unneeded};
 pub(crate) use launch::{launch_main, supervisor_main};
-pub(crate) use place::{SupervisorDir, connect_supervisor};
+pub(crate) use layout::{SupervisorDir, connect_supervisor};
 pub use plugin::Lifetime;
 pub(crate) use process::{PluginProcess, command, start_main};
 pub(crate) use serve::{ACKNOWLEDGE, AWAIT, END, OUTCOME, START};

@@ -10,7 +10,7 @@ mod audit;
 mod change;
 mod cluster;
 mod compare;
-mod desire;
+mod desired_state;
 mod engine;
 mod health;
 mod history;

@@ -1,7 +1,6 @@
 //! The convergence rules. Each rule is local and level-triggered, so its result depends only on the
 //! current state and not on the command that produced that state.
 
-pub(crate) mod brake;
 pub(crate) mod cascade;
 pub(crate) mod cause;
 pub(crate) mod chain;
@@ -23,6 +22,7 @@ pub(crate) mod phase;
 pub(crate) mod placement;
 pub(crate) mod probe;
 pub(crate) mod propagation;
+pub(crate) mod repair_limit;
 pub(crate) mod rollout;
 pub(crate) mod settle;
 pub(crate) mod signal;

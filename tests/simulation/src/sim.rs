@@ -7,12 +7,12 @@
 pub mod access;
 pub mod approvals;
 pub mod chains;
+pub mod dispatch;
 pub mod faults;
 pub mod final_phase;
 pub mod imports;
 pub mod late_calls;
 pub mod leader;
-pub mod leads;
 pub mod operations;
 pub mod plans;
 pub mod requests;
@@ -45,7 +45,7 @@ use super::users::{ExpectedDeclaration, Users};
 use super::world::{Call, World};
 use crate::dispatcher::SimDispatcher;
 use crate::reference::{ReferenceModel, Rows, apply_row_changes};
-use crate::sim::leads::DispatcherState;
+use crate::sim::dispatch::DispatcherState;
 
 /// A running simulation.
 pub struct Sim {

@@ -178,13 +178,13 @@ fn check_era(evidence: &Evidence, journal: &[Record], results: &mut CheckResults
         "local read went back",
         non_monotonic_reads(&evidence.local, &evidence.restarts),
     );
-    let made = acknowledged_revisions(&evidence.operations);
+    let acknowledgements = acknowledged_revisions(&evidence.operations);
     // `committed` was built from recorded events, but an event can be missed if no watcher was
     // connected. Add the revisions that were acknowledged to clients.
-    let acknowledged = made.iter().map(|item| (item.id, item.revision));
+    let acknowledged = acknowledgements.iter().map(|item| (item.id, item.revision));
     let mut committed: BTreeSet<_> = committed.into_keys().chain(acknowledged).collect();
     committed.extend(revisions_lost_in_disaster(evidence, &committed));
-    let early = uncommitted_reads(&evidence.local, &made, &committed);
+    let early = uncommitted_reads(&evidence.local, &acknowledgements, &committed);
     results.add_violations("local read of the uncommitted", early);
     results.add_violations("two leaders", two_leaders(&evidence.samples));
     results.add_violations(
@@ -304,12 +304,12 @@ impl fmt::Display for ClientAction {
             Self::Shown(Some(seen)) => write!(f, "read: {seen:?}"),
             Self::Read(Some(values)) => write!(f, "read: {values:?}"),
             Self::Changed {
-                asked,
+                asked: request,
                 base,
                 outcome,
             } => {
-                f.write_str(asked.name())?;
-                match asked {
+                f.write_str(request.name())?;
+                match request {
                     StackRequest::Create(content) | StackRequest::Up(content) => {
                         let values: BTreeMap<_, _> = named(content);
                         write!(f, " {values:?}")?;
@@ -339,11 +339,11 @@ fn named(content: &super::content::Content) -> BTreeMap<&str, u64> {
 
 /// Returns the revisions created by acknowledged requests, with the time each request was sent.
 fn acknowledged_revisions(operations: &[ClientOperation]) -> Vec<AcknowledgedRevision> {
-    let made = operations
+    let acknowledgements = operations
         .iter()
         .filter_map(|operation| match &operation.did {
             ClientAction::Changed {
-                asked,
+                asked: request,
                 outcome:
                     Outcome::Ok {
                         stack_id,
@@ -352,14 +352,14 @@ fn acknowledged_revisions(operations: &[ClientOperation]) -> Vec<AcknowledgedRev
                         ..
                     },
                 ..
-            } if asked.revises() => Some(AcknowledgedRevision {
+            } if request.revises() => Some(AcknowledgedRevision {
                 id: *stack_id,
                 revision: *revision,
                 called_ns: operation.called_ns,
             }),
             _ => None,
         });
-    made.collect()
+    acknowledgements.collect()
 }
 
 /// Returns the revisions whose events may have been lost when the cluster was destroyed.
@@ -379,7 +379,7 @@ fn revisions_lost_in_disaster(
         let unsettled = evidence.operations.iter().filter(|write| {
             let is_unsettled = matches!(
                 &write.did,
-                ClientAction::Changed { asked, outcome: Outcome::Unknown(_), .. } if asked.revises()
+                ClientAction::Changed { asked: request, outcome: Outcome::Unknown(_), .. } if request.revises()
             );
             is_unsettled && write.stack == read.stack && write.called_ns < read.returned_ns
         });
@@ -446,7 +446,7 @@ fn acknowledged_without_event(
     let mut violations = Vec::new();
     for operation in &evidence.operations {
         let ClientAction::Changed {
-            asked,
+            asked: request,
             outcome:
                 Outcome::Ok {
                     stack_id,
@@ -464,11 +464,11 @@ fn acknowledged_without_event(
             Some(event_index) => event_index > index,
             None => must_have_event(evidence, operation, *stack_id, *index),
         };
-        if asked.revises() && is_wrong {
+        if request.revises() && is_wrong {
             violations.push(format!(
                 "{} of {} was acknowledged as revision {revision} of {stack_id} at index \
                  {index}, but the index of its event is {event_index:?}",
-                asked.name(),
+                request.name(),
                 operation.stack
             ));
         }
@@ -481,7 +481,12 @@ fn acknowledged_without_event(
 fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>) -> Vec<Change> {
     let mut changes = Vec::new();
     for operation in operations {
-        let ClientAction::Changed { asked, outcome, .. } = &operation.did else {
+        let ClientAction::Changed {
+            asked: request,
+            outcome,
+            ..
+        } = &operation.did
+        else {
             continue;
         };
         let index = match outcome {
@@ -497,7 +502,7 @@ fn changes(operations: &[ClientOperation], committed: &BTreeMap<(u64, u64), u64>
             Outcome::Unknown(_) => None,
             Outcome::Refused(_) => continue,
         };
-        let (values, is_whole) = match asked {
+        let (values, is_whole) = match request {
             StackRequest::Create(content) | StackRequest::Up(content) => (wanted(content), true),
             StackRequest::Rollback { content, .. } if !content.is_empty() => {
                 (wanted(content), true)

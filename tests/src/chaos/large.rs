@@ -42,10 +42,17 @@ impl Run {
             };
             (format!("r{number}"), item)
         };
-        let asked = StackRequest::Up((0..OBJECTS).map(object).collect());
+        let stack_request = StackRequest::Up((0..OBJECTS).map(object).collect());
         let (request, name) = (RequestId::fresh(), StackName::new(LARGE));
         let (asked_us, called_ns) = (now_us(), now_ns());
-        let sent = send(&self.client, &self.outside, &name, &asked, None, &request);
+        let sent = send(
+            &self.client,
+            &self.outside,
+            &name,
+            &stack_request,
+            None,
+            &request,
+        );
         let outcome = await_outcome(LONG_TIMEOUT, sent).await;
         lock(&history).record(WriteRecord {
             asked_us,
@@ -53,7 +60,7 @@ impl Run {
             called_ns,
             returned_ns: now_ns(),
             request_id: request.to_string(),
-            asked,
+            asked: stack_request,
             outcome,
             is_settled_late: false,
         });

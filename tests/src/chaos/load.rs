@@ -370,11 +370,11 @@ pub(super) fn ok(reply: v1::ChangeReply) -> Outcome {
 pub(super) fn outcome_after_retry(
     first: Outcome,
     second: Outcome,
-    asked: &StackRequest,
+    request: &StackRequest,
 ) -> Outcome {
     match &second {
         Outcome::Refused(reason) if reason == "unavailable" => first,
-        Outcome::Ok { changed: false, .. } if matches!(asked, StackRequest::Rollback { .. }) => {
+        Outcome::Ok { changed: false, .. } if matches!(request, StackRequest::Rollback { .. }) => {
             first
         }
         _ => second,

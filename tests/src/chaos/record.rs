@@ -59,10 +59,15 @@ impl ClientOperation {
     /// Returns the permission to delete objects that this operation grants, if any. The permission
     /// is timestamped with `at_us`, the wall-clock time at which the request was sent.
     pub(super) fn consent(&self, at_us: u64) -> Option<Consent> {
-        let ClientAction::Changed { asked, outcome, .. } = &self.did else {
+        let ClientAction::Changed {
+            asked: request,
+            outcome,
+            ..
+        } = &self.did
+        else {
             return None;
         };
-        let scope = match asked {
+        let scope = match request {
             StackRequest::Pause | StackRequest::Resume => return None,
             StackRequest::Patch(patch) => {
                 ConsentScope::Resources(patch.set.keys().chain(&patch.remove).cloned().collect())

@@ -71,17 +71,17 @@ pub fn stale_assignments(journal: &[Record], changes: &[Change]) -> Vec<String> 
         else {
             continue;
         };
-        let says = |change: &&&Change| change.declared_value(&body.name);
+        let declared_value = |change: &&&Change| change.declared_value(&body.name);
         let before = changes.iter().filter(|change| {
             let is_before = change.index.is_some_and(|index| index < call.token);
-            is_before && says(change).is_some()
+            is_before && declared_value(change).is_some()
         });
         let Some(newest) = before.max_by_key(|change| change.index) else {
             continue;
         };
         let allowed = changes.iter().filter(|change| change.may_follow(newest));
         if !allowed
-            .filter_map(|change| says(&change))
+            .filter_map(|change| declared_value(&change))
             .any(|value| value == Some(body.value))
         {
             violations.push(format!(

@@ -7,9 +7,9 @@
 
 mod bookkeeping;
 mod deployed;
-mod inside;
 mod overrides;
 mod scale;
+mod view;
 
 use crate::definition::ParameterValues;
 use crate::source_stack::{BACKEND, RECORD_PREFIX};
@@ -19,7 +19,6 @@ pub use bookkeeping::{
     store_resolved, with_marks,
 };
 pub use deployed::{DeployedGroups, MemberHealth, MemberReferences, reference_text};
-pub use inside::{ALL_GROUPS, NestedView};
 pub use overrides::{
     OVERRIDE_BASE, OVERRIDE_PREFIX, clear_overrides, override_file, store_override,
 };
@@ -27,6 +26,7 @@ pub use scale::{
     COOLDOWN, GENERATION, GROUP_COOLDOWN, LAST_SCALING, LastScaling, SCALED_MS, SCALED_TO, Scale,
     declared_cooldown, generation,
 };
+pub use view::{ALL_GROUPS, NestedView};
 
 /// Name of the hidden parameter that marks a stack as containing nested templates or groups.
 pub const NESTED: &str = "$nested";

@@ -15,7 +15,7 @@ const CONDITION: &str = "the `if` condition";
 
 /// The result of a `for` expression so far.
 #[derive(Default)]
-struct Collected {
+struct ForAccumulator {
     elements: Vec<Value>,
     groups: BTreeMap<Name, Vec<Value>>,
     size: usize,
@@ -25,7 +25,7 @@ struct Collected {
     undecided: bool,
 }
 
-impl Collected {
+impl ForAccumulator {
     fn finish(self, each: &For) -> Value {
         let groups = self.groups.into_iter();
         let value = match each.key {
@@ -98,10 +98,10 @@ impl Evaluator<'_> {
                 Some(_) => {}
             }
         }
-        let mut collected = Collected {
+        let mut collected = ForAccumulator {
             marks,
             undecided: collection.is_unknown(),
-            ..Collected::default()
+            ..ForAccumulator::default()
         };
         for (key, element) in collection.pairs() {
             let slots = self.bindings.iter_mut().rev().map(|(_, slot)| slot);
@@ -112,7 +112,7 @@ impl Evaluator<'_> {
         Ok(collected.finish(each))
     }
 
-    fn collect_element(&mut self, each: &For, collected: &mut Collected) -> Evaluation<()> {
+    fn collect_element(&mut self, each: &For, collected: &mut ForAccumulator) -> Evaluation<()> {
         if let Some(condition) = &each.condition {
             let include = self.decide(condition, &Type::Bool, CONDITION, collected)?;
             if include.as_ref().and_then(Value::as_bool) != Some(true) {
@@ -137,7 +137,7 @@ impl Evaluator<'_> {
         expr: &Expr,
         ty: &Type,
         role: &str,
-        collected: &mut Collected,
+        collected: &mut ForAccumulator,
     ) -> Evaluation<Option<Value>> {
         let value = self.evaluate(expr)?;
         collected.marks |= value.marks();
@@ -157,7 +157,7 @@ impl Evaluator<'_> {
         each: &For,
         key: Option<Value>,
         value: Value,
-        collected: &mut Collected,
+        collected: &mut ForAccumulator,
     ) -> Evaluation<()> {
         self.allocate(BYTES_PER_ELEMENT)?;
         collected.size += value.size();

@@ -10,7 +10,7 @@ use anneal_hcl_value::{Marks, Value};
 
 use super::conditions::Subject;
 use super::imports::mark_imported;
-use super::task::{Declared, InstanceTask, Task};
+use super::task::{DeclaredInstance, InstanceTask, Task};
 use super::{Mode, Walk};
 use crate::body::Storage;
 use crate::changes::{Action, CheckKind};
@@ -48,7 +48,7 @@ impl<'a> Walk<'a> {
         for task in &mut tasks {
             task.detail.value = Value::unknown(task.resource_type.ty().clone());
             self.check_postconditions(task);
-            let Declared { node, value, .. } = &task.detail;
+            let DeclaredInstance { node, value, .. } = &task.detail;
             let scope = self.task_scope(&task.detail).with_self(value);
             let templates = node.provisioning.iter();
             let errors = templates.filter_map(|it| it.evaluate(&scope, Storage::Transient).err());
@@ -146,7 +146,7 @@ impl<'a> Walk<'a> {
             None => (None, None),
         };
         let unknown = Value::dynamic();
-        let detail = Declared {
+        let detail = DeclaredInstance {
             id,
             node,
             site,
@@ -170,7 +170,7 @@ impl<'a> Walk<'a> {
         })
     }
 
-    pub(super) fn task_scope<'s>(&'s self, detail: &'s Declared<'_>) -> InstanceScope<'s> {
+    pub(super) fn task_scope<'s>(&'s self, detail: &'s DeclaredInstance<'_>) -> InstanceScope<'s> {
         self.scope(detail.site).with_item(&detail.item)
     }
 

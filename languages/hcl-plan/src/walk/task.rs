@@ -25,8 +25,8 @@ use crate::state::StateObject;
 /// the work that is wasted after the error limit is reached.
 const REQUESTS_PER_CALL: usize = 1024;
 
-/// A resource instance with its provider. `D` is `Declared` for an instance in the configuration,
-/// and `()` for an object to delete.
+/// A resource instance with its provider. `D` is `DeclaredInstance` for an instance in the
+/// configuration, and `()` for an object to delete.
 pub(super) struct Task<'a, D> {
     pub(super) address: InstanceAddress,
     pub(super) previous_address: Option<InstanceAddress>,
@@ -48,7 +48,7 @@ pub(super) struct Task<'a, D> {
 }
 
 /// An instance that the configuration declares.
-pub(super) struct Declared<'a> {
+pub(super) struct DeclaredInstance<'a> {
     pub(super) id: NodeId,
     pub(super) node: &'a ResourceNode<'a>,
     pub(super) site: Site,
@@ -62,7 +62,7 @@ pub(super) struct Declared<'a> {
     pub(super) value: Value,
 }
 
-pub(super) type InstanceTask<'a> = Task<'a, Declared<'a>>;
+pub(super) type InstanceTask<'a> = Task<'a, DeclaredInstance<'a>>;
 
 impl<'a, D> Task<'a, D> {
     /// Returns the prior value with its marks, or null if no object exists.

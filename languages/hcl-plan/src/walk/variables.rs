@@ -14,7 +14,7 @@ use crate::report::explain;
 use crate::scope::InstanceScope;
 
 /// A value that a caller gives to a variable.
-struct Given<'a> {
+struct VariableInput<'a> {
     value: Value,
     span: &'a Span,
     /// For a root variable, describes where the value was set, such as `TF_VAR_zone`.
@@ -71,18 +71,18 @@ impl<'a> Walk<'a> {
         &self,
         variable: &'a Variable,
         scope: &InstanceScope<'_>,
-    ) -> Result<Option<Given<'a>>, Diagnostic> {
+    ) -> Result<Option<VariableInput<'a>>, Diagnostic> {
         let name = &variable.name;
         let given = match self.graph.modules[scope.site.module].caller {
             Some((_, call)) => match call.arguments.get(name) {
-                Some(argument) => Some(Given {
+                Some(argument) => Some(VariableInput {
                     value: evaluate(&argument.expr, &scope.caller())?,
                     span: argument.expr.span(),
                     origin: None,
                 }),
                 None => None,
             },
-            None => self.options.variables.get(name).map(|input| Given {
+            None => self.options.variables.get(name).map(|input| VariableInput {
                 value: input.value.clone(),
                 span: input.span.as_ref().unwrap_or(&variable.span),
                 origin: Some(&input.origin),
@@ -139,7 +139,7 @@ fn unknown(variable: &Variable) -> Value {
     Value::unknown(ty).with_marks(variable.marks())
 }
 
-fn convert(variable: &Variable, given: &Given<'_>) -> Result<Value, Diagnostic> {
+fn convert(variable: &Variable, given: &VariableInput<'_>) -> Result<Value, Diagnostic> {
     let error = |problem: &str| {
         let origin = given.origin.map(|origin| format!(" from {origin}"));
         let (name, origin) = (&variable.name, origin.unwrap_or_default());

@@ -3,10 +3,10 @@
 
 mod cycle;
 mod document;
+mod full_recompile;
 mod implicit;
 mod overlay;
 mod touched;
-mod whole;
 
 use std::collections::BTreeSet;
 
@@ -32,7 +32,7 @@ use crate::parameter::Parameters;
 use crate::source::{finish, read};
 use crate::tree::{Entry, NodeKind, Tree};
 
-pub use whole::{merge_patch, needs_full_compile};
+pub use full_recompile::{merge_patch, needs_full_compile};
 
 use document::PatchDocument;
 use overlay::Overlay;

@@ -100,15 +100,15 @@ impl Permit {
     ///
     /// Returns an error if the namespace is invalid or the caller lacks the required role.
     pub(crate) fn check<M: RequestScope>(&self, message: &mut M) -> Result<(), Status> {
-        let asked = message.namespace().map(resolve_namespace).transpose()?;
-        if let Some(namespace) = asked.filter(|namespace| !self.covers(namespace)) {
+        let requested_namespace = message.namespace().map(resolve_namespace).transpose()?;
+        if let Some(namespace) = requested_namespace.filter(|namespace| !self.covers(namespace)) {
             return Err(missing_permission(
                 &self.caller,
                 self.required,
                 Some(namespace),
             ));
         }
-        let may_read_secrets = || self.caller.has_role(Role::Operator, asked);
+        let may_read_secrets = || self.caller.has_role(Role::Operator, requested_namespace);
         if message.shows_secrets() && !may_read_secrets() {
             let name = self.caller.name();
             return Err(permission_denied(&format!(

@@ -16,12 +16,12 @@ use anneal_definition::{Compiled, CompiledResource};
 use anneal_hcl_compile::late::LATE_KEY;
 use anneal_hcl_compile::{InstanceRecord, output_references};
 use anneal_hcl_config::address::{ConfigResource, InstanceAddress, ModuleInstance};
-use anneal_hcl_host::providers::StoredPrograms;
+use anneal_hcl_host::providers::StoredPluginBuilds;
 use anneal_hcl_plan::{Omitted, Plan, ProviderInstance};
 use anneal_planner::configuration::{Retry, StoredStack, UnchangedModule, split_name};
 
 use super::changes::Changes;
-use super::{Programs, Run, Session};
+use super::{PluginBuilds, Run, Session};
 use crate::data_sources::Results;
 use crate::record::{Record, add};
 use crate::stored::managed_address;
@@ -44,7 +44,7 @@ struct Contents {
     /// The resource blocks in the skippable part of the module, excluding blocks without instances.
     blocks: BTreeSet<ConfigResource>,
     providers: BTreeSet<ProviderInstance>,
-    programs: Programs,
+    programs: PluginBuilds,
 }
 
 /// State passed from one attempt at an incremental plan to the next. Another attempt is needed when
@@ -100,7 +100,7 @@ impl<'a> Run<'a> {
         providers.cloned().collect()
     }
 
-    pub(super) fn add_omitted_programs(&self, programs: &mut StoredPrograms) {
+    pub(super) fn add_omitted_programs(&self, programs: &mut StoredPluginBuilds) {
         for (provider, program) in self.omitted_contents().flat_map(|it| &it.programs) {
             (programs.entry(provider.clone())).or_insert_with(|| Some(program.clone()));
         }
@@ -244,7 +244,7 @@ fn ordered_blocks(stack: &StoredStack, changes: &Changes) -> BTreeSet<ConfigReso
 fn summarize(
     plan: &Plan,
     (changes, compiled, environment): (&Changes, &Compiled, blake3::Hash),
-    programs: &Programs,
+    programs: &PluginBuilds,
 ) -> Vec<UnchangedModule> {
     let mut by_prefix = BTreeMap::<_, Vec<_>>::new();
     for resource in &compiled.resources {
@@ -278,7 +278,7 @@ fn summarize(
     modules.filter(|it| it.instances > 0).collect()
 }
 
-fn contents(resources: &[&CompiledResource], programs: &Programs) -> Option<Contents> {
+fn contents(resources: &[&CompiledResource], programs: &PluginBuilds) -> Option<Contents> {
     let mut by_block = BTreeMap::new();
     for resource in resources {
         let entry = by_block.entry(split_name(&resource.name).1);

@@ -6,7 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use anneal_definition::Evaluator;
 use anneal_provider::{Registry, is_hosted};
-use anneal_resource::along::{ReplacementCascade, replacement_policy};
+use anneal_resource::cascade::{ReplacementCascade, replacement_policy};
 use anneal_statemachine::{
     StateMachine,
     command::ReplacementPolicy,

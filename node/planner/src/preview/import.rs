@@ -12,9 +12,10 @@ use anneal_provider::{
 use anneal_resource::{
     computed::ConfigSources,
     config::{ResolvedConfig, declared_config},
+    external_read,
     mask::masked,
     parameters::stored_parameters,
-    refer, secrets,
+    secrets,
     tokens::TokenCache,
 };
 use anneal_statemachine::{command::Difference, id::StackId, outcome::Rejection};
@@ -124,7 +125,7 @@ pub async fn preview_import(
         stack: stack_name.into(),
         ..read_only_context(replica, resource, &configured, READ_TIMEOUT, lease)
     };
-    let request = refer::read_request(type_name, id, &desired.properties, Prior::default());
+    let request = external_read::read_request(type_name, id, &desired.properties, Prior::default());
     let read = tokio::time::timeout(READ_TIMEOUT, provider.read(&ctx, request)).await;
     let mut hidden = secrets::Secrets::at(&desired.properties, &desired.sensitive);
     hidden.texts.extend(configured.secrets.iter().cloned());

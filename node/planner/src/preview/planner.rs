@@ -28,7 +28,7 @@ use super::{
     planned_change::PlannedChange,
     planned_values::PlannedValues,
     refresh::RefreshCache,
-    rehearsal::RehearsedImports,
+    rehearsal::DryRunImports,
     resource::evaluate,
 };
 use crate::submit::{
@@ -61,7 +61,7 @@ pub(super) struct Planner<'a> {
     imported: ImportedObjects,
     /// The objects to import as a dry run. `Some` only when previewing the adoption of an exported
     /// stack.
-    pub(super) rehearsed: Option<RehearsedImports>,
+    pub(super) rehearsed: Option<DryRunImports>,
     /// Refreshed state of Terraform objects, or `None` if refreshing is disabled.
     pub(super) refreshed: Option<RefreshCache>,
     /// Remaining byte budget for old and new property values.

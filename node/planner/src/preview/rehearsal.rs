@@ -14,7 +14,7 @@ use anneal_provider::{
     PropertyDifference, Provider, ReadRequest, Values, shown_id,
 };
 use anneal_resource::{
-    mask, refer,
+    external_read, mask,
     secrets::{Secrets, masked},
 };
 use anneal_statemachine::{
@@ -40,16 +40,16 @@ const REHEARSING_SOURCE: &str = "openstack";
 const NEW_STACK_ID: &str = "(new stack id)";
 
 /// The objects that the preview imports as a dry run, by resource name.
-pub(super) type RehearsedImports = HashMap<Text, ExistingObject>;
+pub(super) type DryRunImports = HashMap<Text, ExistingObject>;
 
 /// The result of a dry-run import: the state that a real import would store, and how the object
 /// differs from its definition. After a real import, drift repair would revert these differences.
-type Inspected = (ObjectState, Vec<PropertyDifference>);
+type DryRunResult = (ObjectState, Vec<PropertyDifference>);
 
 impl Planner<'_> {
     /// Removes and returns the entries of `imports` that have no side effects, and so can run
     /// during a preview.
-    pub(super) fn take_rehearsed(&self, imports: &mut Vec<Import>) -> RehearsedImports {
+    pub(super) fn take_rehearsed(&self, imports: &mut Vec<Import>) -> DryRunImports {
         let can_rehearse = |import: &mut Import| {
             let definition = self.declared(&import.resource);
             let schema = definition.and_then(|it| self.schema(&it.type_name));
@@ -79,7 +79,7 @@ impl Planner<'_> {
         if import.is_none() && external.is_none() && !is_nested {
             return Ok(None);
         }
-        let values = RehearsedValues {
+        let values = DryRunLookup {
             planner: self,
             planned: lookup,
         };
@@ -126,7 +126,7 @@ impl Planner<'_> {
         definition: &Definition,
         after: &PartlyEvaluated,
         secrets: &Secrets,
-        (state, differences): Inspected,
+        (state, differences): DryRunResult,
     ) -> PlannedChange {
         let names = differences.iter().filter_map(|it| it.path.top());
         let names: BTreeSet<String> = names.map(str::to_owned).collect();
@@ -196,7 +196,7 @@ async fn inspect(
     definition: &Definition,
     object: &ExistingObject,
     after: &PartlyEvaluated,
-) -> Result<Inspected, Failure> {
+) -> Result<DryRunResult, Failure> {
     let type_name = &*definition.type_name;
     let request = ImportRequest {
         type_name,
@@ -226,8 +226,9 @@ async fn read_external(
     ctx: &CallContext,
     id: &str,
     after: &PartlyEvaluated,
-) -> Result<Inspected, Failure> {
-    let request = refer::read_request(&after.type_name, id, &after.properties, Prior::default());
+) -> Result<DryRunResult, Failure> {
+    let request =
+        external_read::read_request(&after.type_name, id, &after.properties, Prior::default());
     match provider.read_external(ctx, request).await? {
         Observed::Present(found) => {
             ctx.remark("Anneal reads the external object but never modifies it");
@@ -260,12 +261,12 @@ impl Progress for Remarks {
 
 /// A [`Lookup`] for dry-run imports. Once a resource's object has been read, any attribute that the
 /// object lacks is null instead of unknown.
-struct RehearsedValues<'a> {
+struct DryRunLookup<'a> {
     planner: &'a Planner<'a>,
     planned: &'a dyn Lookup,
 }
 
-impl Lookup for RehearsedValues<'_> {
+impl Lookup for DryRunLookup<'_> {
     fn stack_id(&self) -> Option<String> {
         let id = self.planned.stack_id();
         id.or_else(|| Some(NEW_STACK_ID.to_owned()))

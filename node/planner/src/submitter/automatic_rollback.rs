@@ -41,7 +41,7 @@ impl Submitter {
         let compliance = self.check_not_frozen(stack).await;
         compliance.map_err(|error| error.to_string())?;
         let (failed, to) = (now.revision, now.settled_revision);
-        let asked = ChangeContext {
+        let change_context = ChangeContext {
             request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
             namespace,
             name,
@@ -58,9 +58,12 @@ impl Submitter {
             // delete those objects. As in Heat, abandon the stack instead, which keeps them.
             true => {
                 let base = Some(failed);
-                self.change(&asked, Change::Abandon { base }).await
+                self.change(&change_context, Change::Abandon { base }).await
             }
-            false => self.propose_rollback(&asked, now, to, changing, None).await,
+            false => {
+                self.propose_rollback(&change_context, now, to, changing, None)
+                    .await
+            }
         };
         match gone_back {
             // Another change was committed first and supersedes the rollback.

@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::{
     dispatch::HistoryLimits,
-    execute::{PrepareHost, ReplacedAlong},
+    execute::{CascadeLookup, PrepareHost},
     host::Host,
     lease::LeaseSettings,
 };
@@ -45,7 +45,7 @@ pub struct Context {
     /// `SetOnce` is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
     /// Callback that finds the dependents that must be replaced when an object is replaced.
-    pub replaced_along: ReplacedAlong,
+    pub replaced_along: CascadeLookup,
     /// Updates a stack's files on this host before each action that must run on this host.
     pub prepare_host: PrepareHost,
     /// Becomes true when the member stops accepting new work.

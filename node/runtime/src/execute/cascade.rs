@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anneal_definition::Evaluator;
 use anneal_provider::{CallContext, Registry};
-use anneal_resource::along::{ReplacementCascade, may_cascade};
+use anneal_resource::cascade::{ReplacementCascade, may_cascade};
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::id::{InstanceId, StackId, Text};
 use anneal_store::replica::Replica;
@@ -15,7 +15,7 @@ use super::outcome;
 /// A blocking function, supplied by the planner, that asks providers which dependents would be
 /// replaced along with the named resource. Returns an error message if that cannot be determined at
 /// the moment.
-pub type ReplacedAlong =
+pub type CascadeLookup =
     fn(&dyn Evaluator, &Registry, &Replica, StackId, &Text) -> Result<ReplacementCascade, String>;
 
 /// If `result` is `NeedsReplace`, adds the dependents that must be replaced along with the object.

@@ -125,7 +125,7 @@ impl Executor {
     ) {
         let started_at = Instant::now();
         for action in actions {
-            let prepared = super::placed::prepare_host(&self, &action.assignment).await;
+            let prepared = super::host_files::prepare_host(&self, &action.assignment).await;
             if !self.wait_for_lease(&action).await {
                 return;
             }

@@ -10,13 +10,13 @@ mod definitions;
 mod executor;
 mod external;
 mod handover;
+mod host_files;
 mod id_scope;
 mod import;
 mod ledger;
 pub(crate) mod local_clusters;
 mod nested;
 mod outcome;
-mod placed;
 mod preflight;
 mod prior_state;
 mod progress;
@@ -32,9 +32,9 @@ use std::sync::Arc;
 use anneal_store::replica::Replica;
 use tokio::task::JoinHandle;
 
-pub use self::cascade::ReplacedAlong;
+pub use self::cascade::CascadeLookup;
 use self::executor::Executor;
-pub use self::placed::PrepareHost;
+pub use self::host_files::PrepareHost;
 pub use self::request::ProviderEnv;
 use crate::lease::Engine;
 

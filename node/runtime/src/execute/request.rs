@@ -8,7 +8,7 @@ mod computed;
 mod evaluation;
 mod ignored;
 mod repair;
-mod whole;
+mod software_config;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -21,7 +21,7 @@ use anneal_provider::{
 };
 use anneal_resource::{
     config::{self, ResolvedConfig},
-    refer::read_request,
+    external_read::read_request,
     secrets::{Secrets, masked},
     tokens::TokenCache,
     values::{ChunkValues, ResolvedValues},
@@ -57,7 +57,7 @@ pub struct ProviderEnv {
     /// Base URL to which external systems send signals.
     pub signal_url: Arc<str>,
     /// Callback that finds the dependents that must be replaced when an object is replaced.
-    pub replaced_along: super::ReplacedAlong,
+    pub replaced_along: super::CascadeLookup,
     /// Recent results of the data sources that give providers their credentials.
     pub tokens: Arc<TokenCache>,
     pub prepare_host: super::PrepareHost,

@@ -506,8 +506,8 @@ mod tests {
             let Ok(first) = FromEngine::decode(&bytes[..]) else {
                 return Ok(());
             };
-            let says = matches!(first.message, Some(from_engine::Message::Hello(_)));
-            prop_assert_eq!(parse_hello(Some(Ok(first))).is_ok(), says);
+            let is_hello = matches!(first.message, Some(from_engine::Message::Hello(_)));
+            prop_assert_eq!(parse_hello(Some(Ok(first))).is_ok(), is_hello);
         }
     }
 }

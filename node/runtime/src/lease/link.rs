@@ -471,7 +471,7 @@ mod tests {
             let Ok(message) = FromLeader::decode(&bytes[..]) else {
                 return Ok(());
             };
-            let (asked, _whom) = mpsc::channel(1);
+            let (contact_sender, _whom) = mpsc::channel(1);
             let (_leads, leader) = watch::channel(Some(1));
             let profile = EngineProfile {
                 member: 1,
@@ -481,7 +481,7 @@ mod tests {
                 labels: Vec::new(),
                 types: Vec::new(),
             };
-            let (link, _answering) = test_link(Arc::new(Engine::new(profile)), UnresponsiveLeader { leader, contacted: asked });
+            let (link, _answering) = test_link(Arc::new(Engine::new(profile)), UnresponsiveLeader { leader, contacted: contact_sender });
             link.engine.report(anneal_statemachine::id::StackId(1), bytes::Bytes::from_static(b"result"));
             // The engine has sent no heartbeat and no results yet. Whatever the leader sends, the
             // engine must not gain a lease or drop the queued result.
@@ -499,7 +499,7 @@ mod tests {
     #[tokio::test]
     async fn leader_change_interrupts_pending_registration() {
         let (leads, leader) = watch::channel(Some(1));
-        let (asked, mut whom) = mpsc::channel(1);
+        let (contact_sender, mut whom) = mpsc::channel(1);
         let (requests, _requests) = mpsc::channel(1);
         let (_answers, responses) = mpsc::channel(1);
         let engine = Arc::new(Engine::new(EngineProfile {
@@ -514,7 +514,7 @@ mod tests {
             engine,
             connector: Arc::new(UnresponsiveLeader {
                 leader,
-                contacted: asked,
+                contacted: contact_sender,
             }),
             heartbeat: Duration::from_secs(1),
             requests,

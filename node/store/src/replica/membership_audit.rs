@@ -42,8 +42,8 @@ impl Replica {
     fn audit_request_id(&self, action: &str, member_id: u64, by: &str) -> RequestId {
         let metrics = self.metrics();
         let membership = metrics.membership_config.log_id();
-        let asked = format!("{action} {member_id} {membership:?} {by}");
-        let digest = blake3::hash(asked.as_bytes());
+        let description = format!("{action} {member_id} {membership:?} {by}");
+        let digest = blake3::hash(description.as_bytes());
         let mut request = [0; 16];
         request.copy_from_slice(&digest.as_bytes()[..16]);
         RequestId(request)

@@ -53,7 +53,10 @@ pub use level::{MemberRelease, RaiseError, Release, blocking_members};
 pub use machine::{AppliedChanges, RaftMachine};
 pub use member_view::{ClusterView, MemberView, Role};
 pub use propose::{COMMAND_BYTES, Committed, PendingProposal};
-pub use roster::{Promise, RolledBack, Roster, Sighting};
+/// The name of [`MemberObservation`] in earlier releases.
+#[doc(hidden)]
+pub use roster::MemberObservation as Sighting;
+pub use roster::{MemberObservation, Promise, RolledBack, Roster};
 pub use rows::{RowReader, Rows};
 pub use server::PeerService;
 pub use start::{ReplicaConfig, ReplicaStorage, StartError};

@@ -39,7 +39,7 @@ pub struct Promise {
 
 /// The latest known information about a member.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Sighting {
+pub struct MemberObservation {
     /// The `HOST:PORT` at which peers can reach the member.
     pub address: String,
     /// Identifies the member's process, and increases with every restart. 0 means unknown.
@@ -49,7 +49,7 @@ pub struct Sighting {
     pub promise: Promise,
 }
 
-impl Sighting {
+impl MemberObservation {
     /// Merges `received`, a peer's record of the same member, into this record. Keeps the address
     /// from the member's most recent start, and the newer acknowledged Raft state.
     fn merge(&mut self, received: Self) -> RosterChange {
@@ -99,7 +99,7 @@ pub struct Roster(Arc<RosterInner>);
 struct RosterInner {
     owner: Addressee,
     log: LogStore,
-    sightings: Mutex<BTreeMap<u64, Sighting>>,
+    sightings: Mutex<BTreeMap<u64, MemberObservation>>,
     /// Notified when any member's address changes.
     address_changes: watch::Sender<()>,
     /// Notified on changes that should be sent to peers immediately.
@@ -133,7 +133,7 @@ impl Roster {
         })))
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, Sighting>> {
+    fn lock(&self) -> MutexGuard<'_, BTreeMap<u64, MemberObservation>> {
         self.0
             .sightings
             .lock()
@@ -189,7 +189,7 @@ impl Roster {
     }
 
     /// Returns the roster entry for a member, or an empty entry if the member is unknown.
-    pub fn sighting(&self, member_id: u64) -> Sighting {
+    pub fn sighting(&self, member_id: u64) -> MemberObservation {
         self.lock().get(&member_id).cloned().unwrap_or_default()
     }
 
@@ -198,7 +198,7 @@ impl Roster {
         self.message_of(&self.lock())
     }
 
-    fn message_of(&self, known: &BTreeMap<u64, Sighting>) -> proto::Roster {
+    fn message_of(&self, known: &BTreeMap<u64, MemberObservation>) -> proto::Roster {
         let last = self.0.log.last();
         let mut known = known.clone();
         // This member's own votes reveal how far its peers have got. For example, a vote for peer 2
@@ -289,7 +289,7 @@ impl Roster {
     /// Runs `change`, persists the roster if it was modified, and notifies the relevant watchers.
     fn modify(
         &self,
-        change: impl FnOnce(&mut BTreeMap<u64, Sighting>) -> RosterChange,
+        change: impl FnOnce(&mut BTreeMap<u64, MemberObservation>) -> RosterChange,
     ) -> io::Result<()> {
         let mut known = self.lock();
         let change = change(&mut known);
@@ -342,7 +342,7 @@ fn next_process(before: u64) -> u64 {
     (starts << 32) | u64::from(rand::random::<u32>())
 }
 
-fn sighting_message((member_id, known): (&u64, &Sighting)) -> proto::Sighting {
+fn sighting_message((member_id, known): (&u64, &MemberObservation)) -> proto::Sighting {
     let Promise {
         term,
         leader_id,
@@ -360,8 +360,8 @@ fn sighting_message((member_id, known): (&u64, &Sighting)) -> proto::Sighting {
     }
 }
 
-fn read_sighting(known: proto::Sighting) -> (u64, Sighting) {
-    let read = Sighting {
+fn read_sighting(known: proto::Sighting) -> (u64, MemberObservation) {
+    let read = MemberObservation {
         address: known.address,
         process: known.process,
         promise: read_promise(known.promise),

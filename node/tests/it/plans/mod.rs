@@ -3,13 +3,13 @@
 
 mod adoption;
 mod cloud;
+mod completeness;
 mod consent;
 mod data_sources;
 mod heat;
 mod levels;
 mod protection;
 mod random;
-mod truth;
 mod verbs;
 mod warnings;
 

@@ -43,7 +43,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
         RowValue::DeletedStack(gone.into()),
     );
     all.push(sample("gone", gone));
-    let asked = AuditRow {
+    let audit_row = AuditRow {
         wall_ms: 1_700_000_000_000,
         caller: "alice@laptop, from 10.0.0.7".into(),
         action: "update".into(),
@@ -51,8 +51,8 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
         stack: "shop".into(),
         target: "web".into(),
     };
-    let asked = (RowKey::Audit(7), RowValue::Audit(asked.into()));
-    all.push(sample("asked", asked));
+    let audit_row = (RowKey::Audit(7), RowValue::Audit(audit_row.into()));
+    all.push(sample("asked", audit_row));
     let schema = Bytes::from_static(b"schema");
     let declared = (RowKey::Type("shop::Invoice".into()), RowValue::Type(schema));
     all.push(sample("type", declared));

@@ -15,7 +15,7 @@ use futures_util::future::join_all;
 use serde::Deserialize as _;
 
 use super::lock_file::{LOCK_FILE, LockEntry, LockFile};
-use super::{Requirements, StoredPrograms, new_runtime};
+use super::{Requirements, StoredPluginBuilds, new_runtime};
 
 /// The default number of concurrent provider calls. Matches OpenTofu, and is tolerated by the rate
 /// limits of cloud APIs.
@@ -219,7 +219,7 @@ impl Installer {
     pub(super) fn stack_requirements(
         &self,
         requirements: &Requirements,
-        stored: &StoredPrograms,
+        stored: &StoredPluginBuilds,
     ) -> Result<BTreeMap<ProviderAddress, Requirement>, Diagnostics> {
         let mut requirements = requirements.clone();
         for address in stored.keys() {

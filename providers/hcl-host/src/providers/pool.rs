@@ -15,7 +15,7 @@ use tokio::runtime::Runtime;
 
 use super::install::PluginOptions;
 use super::session::Session;
-use super::{Plugins, Requirements, StoredPrograms, lock, new_runtime};
+use super::{Plugins, Requirements, StoredPluginBuilds, lock, new_runtime};
 
 /// The limits of a [`PluginPool`].
 #[derive(Clone, Copy, Debug)]
@@ -73,7 +73,7 @@ impl PluginPool {
     pub fn plugins(
         &self,
         requirements: &Requirements,
-        stored: &StoredPrograms,
+        stored: &StoredPluginBuilds,
         options: &PluginOptions,
     ) -> Result<Plugins, Diagnostics> {
         let processes = match &mut *lock(&self.processes) {

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use super::{VOLUMES, attach_version};
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, ServiceResponse};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::flow::{link_id, names_only};
 use crate::object::Leftovers;
 use crate::object::descriptor::{TypeDescriptor, resolve_ids};
@@ -40,8 +40,8 @@ async fn server_and_volume(
 ) -> Result<(String, String), Failure> {
     let text = |value: Value| value.as_str().unwrap_or_default().to_owned();
     let of = |name: &str| properties.get(name).cloned().unwrap_or_default();
-    let server = resolve_ids(call, Named::Server, &of("instance_uuid")).await?;
-    let volume = resolve_ids(call, Named::Volume, &of("volume_id")).await?;
+    let server = resolve_ids(call, ReferenceKind::Server, &of("instance_uuid")).await?;
+    let volume = resolve_ids(call, ReferenceKind::Volume, &of("volume_id")).await?;
     Ok((text(server), text(volume)))
 }
 

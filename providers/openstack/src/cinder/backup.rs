@@ -5,7 +5,7 @@ use async_trait::async_trait;
 use serde_json::Value;
 
 use crate::cloud::Service;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::descriptor::{Field, PropertyFilter, TypeDescriptor, fields};
 use crate::object::status::Status;
@@ -25,7 +25,11 @@ const BACKUP: TypeDescriptor = TypeDescriptor {
         failed: &["error"],
         deletes_async: true,
     }),
-    fields: &[Field::id_of("volume_id", "volume_id", Named::Volume)],
+    fields: &[Field::id_of(
+        "volume_id",
+        "volume_id",
+        ReferenceKind::Volume,
+    )],
     attributes: &[],
 };
 

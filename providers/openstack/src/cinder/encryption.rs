@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::flow::{link_id, names_only};
 use crate::object::Leftovers;
@@ -33,7 +33,7 @@ pub(super) struct EncryptedVolumeType;
 
 async fn volume_type_id(call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
     let reference = properties.get("volume_type").cloned().unwrap_or_default();
-    let kind = resolve_ids(call, Named::VolumeType, &reference).await?;
+    let kind = resolve_ids(call, ReferenceKind::VolumeType, &reference).await?;
     Ok(kind.as_str().unwrap_or_default().to_owned())
 }
 

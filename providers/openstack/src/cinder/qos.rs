@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::link_set::{LinkSet, TARGET};
 use crate::object::compare::{Comparison, by_fields, mismatch};
@@ -34,7 +34,7 @@ const fn row(type_name: &'static str) -> TypeDescriptor {
 
 const SPECS: TypeDescriptor = row("OS::Cinder::QoSSpecs");
 const ASSOCIATION: TypeDescriptor = TypeDescriptor {
-    fields: &[Field::id_of("qos_specs", TARGET, Named::QosSpecs)],
+    fields: &[Field::id_of("qos_specs", TARGET, ReferenceKind::QosSpecs)],
     ..row("OS::Cinder::QoSAssociation")
 };
 
@@ -211,7 +211,7 @@ impl LinkSet for QosAssociation {
 
     async fn target(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
         let reference = properties.get("qos_specs").cloned().unwrap_or_default();
-        let specs = resolve_ids(call, Named::QosSpecs, &reference).await?;
+        let specs = resolve_ids(call, ReferenceKind::QosSpecs, &reference).await?;
         Ok(specs.as_str().unwrap_or_default().to_owned())
     }
 
@@ -222,7 +222,7 @@ impl LinkSet for QosAssociation {
     ) -> Result<BTreeSet<String>, Failure> {
         let declared = properties.get("volume_types").cloned().unwrap_or_default();
         Ok(string_set(Some(
-            &resolve_ids(call, Named::VolumeType, &declared).await?,
+            &resolve_ids(call, ReferenceKind::VolumeType, &declared).await?,
         )))
     }
 

@@ -13,7 +13,7 @@ use serde_json::{Value, json};
 use super::VOLUMES;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::TYPE_DATA;
 use crate::object::compare::{Comparison, by_fields, if_resolved, mismatch};
 use crate::object::descriptor::{
@@ -49,10 +49,10 @@ const VOLUME: TypeDescriptor = TypeDescriptor {
         deletes_async: true,
     }),
     fields: &[
-        Field::id_of("image", "imageRef", Named::Image),
-        Field::id_of("snapshot_id", "snapshot_id", Named::Snapshot),
-        Field::id_of("source_volid", "source_volid", Named::Volume),
-        Field::id_of("volume_type", "volume_type", Named::VolumeType),
+        Field::id_of("image", "imageRef", ReferenceKind::Image),
+        Field::id_of("snapshot_id", "snapshot_id", ReferenceKind::Snapshot),
+        Field::id_of("source_volid", "source_volid", ReferenceKind::Volume),
+        Field::id_of("volume_type", "volume_type", ReferenceKind::VolumeType),
         Field::custom("metadata"),
         Field::custom("backup_id"),
         Field::custom(restore::PROPERTY),
@@ -116,7 +116,7 @@ impl ResourceType for Volume {
         if let Some(backup) = snapshot_backup.or(properties.get("backup_id"))
             && !body.contains_key("size")
         {
-            let backup = resolve_ids(call, Named::Backup, backup).await?;
+            let backup = resolve_ids(call, ReferenceKind::Backup, backup).await?;
             let path = format!("backups/{}", backup.as_str().unwrap_or_default());
             let backup = call
                 .send(ServiceRequest::get(Service::Volume, path))
@@ -341,7 +341,7 @@ async fn declared_backup(call: &Call<'_>, properties: &Values) -> Result<Value, 
     let Some(backup) = properties.get("backup_id").filter(|backup| **backup != "") else {
         return Ok(Value::Null);
     };
-    let resolved = if_resolved(resolve_ids(call, Named::Backup, backup).await)?;
+    let resolved = if_resolved(resolve_ids(call, ReferenceKind::Backup, backup).await)?;
     Ok(resolved.unwrap_or_else(|| backup.clone()))
 }
 
@@ -361,7 +361,9 @@ async fn overwrite(
     }
     let path = format!(
         "backups/{}/restore",
-        call.cloud.resolve_name(Named::Backup, backup).await?
+        call.cloud
+            .resolve_name(ReferenceKind::Backup, backup)
+            .await?
     );
     let body = json!({ "restore": { "volume_id": volume_id } });
     call.send(ServiceRequest::post(Service::Volume, path, &body))
@@ -378,8 +380,8 @@ async fn overwrite(
 async fn has_type(call: &Call<'_>, volume: &Value, reference: &Value) -> Result<bool, Failure> {
     let existing = &volume["volume_type"];
     Ok(existing == reference
-        || resolve_ids(call, Named::VolumeType, existing).await?
-            == resolve_ids(call, Named::VolumeType, reference).await?)
+        || resolve_ids(call, ReferenceKind::VolumeType, existing).await?
+            == resolve_ids(call, ReferenceKind::VolumeType, reference).await?)
 }
 
 fn metadata(call: &Call<'_>, properties: &Values) -> Value {

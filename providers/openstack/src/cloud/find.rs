@@ -18,7 +18,7 @@ use crate::cloud::{Cloud, Service, format_names};
 
 /// A kind of object that a template can refer to by name or by ID.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Named {
+pub(crate) enum ReferenceKind {
     Network,
     Subnet,
     Port,
@@ -56,7 +56,7 @@ pub(crate) enum Named {
 
 /// Describes how to look up a kind of object by name.
 struct Kind {
-    named: Named,
+    named: ReferenceKind,
     /// Name of the corresponding custom constraint in Heat.
     constraint: &'static str,
     /// The noun for this kind in error messages, such as "security group".
@@ -88,7 +88,7 @@ const fn listed_in(
 macro_rules! kinds {
     ($($named:ident $constraint:literal $word:literal $takes_name:literal $collection:expr;)*) => {
         &[$(Kind {
-            named: Named::$named,
+            named: ReferenceKind::$named,
             constraint: $constraint,
             word: $word,
             takes_name: $takes_name,
@@ -140,7 +140,7 @@ const KINDS: &[Kind] = kinds! {
     Zone "designate.zone" "DNS zone" true listed_in(Service::Dns, "zones", "", "zones", "zones");
 };
 
-fn kind(named: Named) -> &'static Kind {
+fn kind(named: ReferenceKind) -> &'static Kind {
     KINDS
         .iter()
         .find(|kind| kind.named == named)
@@ -159,10 +159,10 @@ type ResolvedName = Arc<OnceCell<String>>;
 
 /// Cache of recently resolved names and their IDs.
 #[derive(Default)]
-pub(crate) struct NameCache(Mutex<BTreeMap<(Named, String), (ResolvedName, Instant)>>);
+pub(crate) struct NameCache(Mutex<BTreeMap<(ReferenceKind, String), (ResolvedName, Instant)>>);
 
 impl NameCache {
-    fn entry(&self, named: Named, reference: &str) -> ResolvedName {
+    fn entry(&self, named: ReferenceKind, reference: &str) -> ResolvedName {
         let mut found = self.0.lock().expect("lock poisoned");
         found.retain(|_, (_, since)| since.elapsed() < NAME_CACHE_TTL);
         let entry = found.entry((named, reference.to_owned()));
@@ -180,11 +180,11 @@ impl Cloud {
     /// Resolves a name or an ID to an ID.
     pub(crate) fn resolve_name<'a>(
         &'a self,
-        named: Named,
+        named: ReferenceKind,
         reference: &'a str,
     ) -> BoxFuture<'a, Result<String, Failure>> {
         Box::pin(async move {
-            if is_uuid(reference) || named == Named::KeyPair {
+            if is_uuid(reference) || named == ReferenceKind::KeyPair {
                 return Ok(reference.to_owned());
             }
             let search = async || match self.search(kind(named), reference).await? {
@@ -220,7 +220,10 @@ impl Cloud {
         }
         let ids: Vec<String> = found.into_iter().map(id).collect();
         if ids.is_empty()
-            && let Named::User | Named::Group | Named::Project | Named::Role = kind.named
+            && let ReferenceKind::User
+            | ReferenceKind::Group
+            | ReferenceKind::Project
+            | ReferenceKind::Role = kind.named
             && let Some(qualified) = reference.strip_suffix('}')
             && let Some((name, domain)) = qualified.split_once('{')
         {
@@ -280,7 +283,9 @@ impl Cloud {
         wanted: &str,
         domain: &str,
     ) -> Result<NameLookup, Failure> {
-        let domains = self.list(&kind(Named::Domain).collection, "").await?;
+        let domains = self
+            .list(&kind(ReferenceKind::Domain).collection, "")
+            .await?;
         let is_match = |it: &&Value| name(it) == domain || it["id"] == domain;
         let Some(domain_id) = domains.iter().find(is_match).map(id) else {
             return Ok(NameLookup::Unresolved(format!(
@@ -393,9 +398,9 @@ mod tests {
 
     #[test]
     fn each_kind_has_one_table_entry() {
-        let mut named: Vec<Named> = KINDS.iter().map(|kind| kind.named).collect();
+        let mut named: Vec<ReferenceKind> = KINDS.iter().map(|kind| kind.named).collect();
         named.dedup();
         assert_eq!(named.len(), KINDS.len());
-        assert_eq!(kind(Named::Backup).constraint, "cinder.backup");
+        assert_eq!(kind(ReferenceKind::Backup).constraint, "cinder.backup");
     }
 }

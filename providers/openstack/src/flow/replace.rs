@@ -7,7 +7,7 @@ use anneal_provider::{Failure, FailureClass, HandoverStep, Prior, Values};
 use serde_json::Value;
 
 use super::Flow;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::compare::if_resolved;
 use crate::object::descriptor::{Conversion, resolve_ids};
 use crate::object::{ObjectRecord, Predecessor};
@@ -68,7 +68,7 @@ impl Flow<'_> {
         if let ("block_device_mapping_v2", Value::Array(disks)) = (name, &mut value) {
             for disk in disks {
                 if let Some(image) = disk.get_mut("image") {
-                    *image = resolve_ids(&self.call, Named::Image, image).await?;
+                    *image = resolve_ids(&self.call, ReferenceKind::Image, image).await?;
                 }
             }
         }

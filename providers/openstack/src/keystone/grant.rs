@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::row;
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::link_set::{LinkSet, LinkSetType, TARGET};
 use crate::object::descriptor::{Field, TypeDescriptor, resolve_ids};
 use crate::object::{Call, ResourceType};
@@ -27,7 +27,7 @@ pub(super) struct RoleActor {
     descriptor: TypeDescriptor,
     /// `user` or `group`, as used in property names and query parameters.
     key: &'static str,
-    named: Named,
+    named: ReferenceKind,
 }
 
 pub(super) const USER_ACTOR: RoleActor = RoleActor {
@@ -35,10 +35,10 @@ pub(super) const USER_ACTOR: RoleActor = RoleActor {
         "OS::Keystone::UserRoleAssignment",
         "users",
         "user",
-        &[Field::id_of("user", TARGET, Named::User)],
+        &[Field::id_of("user", TARGET, ReferenceKind::User)],
     ),
     key: "user",
-    named: Named::User,
+    named: ReferenceKind::User,
 };
 
 pub(super) const GROUP_ACTOR: RoleActor = RoleActor {
@@ -46,10 +46,10 @@ pub(super) const GROUP_ACTOR: RoleActor = RoleActor {
         "OS::Keystone::GroupRoleAssignment",
         "groups",
         "group",
-        &[Field::id_of("group", TARGET, Named::Group)],
+        &[Field::id_of("group", TARGET, ReferenceKind::Group)],
     ),
     key: "group",
-    named: Named::Group,
+    named: ReferenceKind::Group,
 };
 
 /// The role assignments of a user or group. Each assignment is encoded as `projects/PROJECT ROLE`
@@ -117,11 +117,11 @@ impl LinkSet for Grants {
         let roles = properties.get("roles").and_then(Value::as_array);
         for declared in roles.into_iter().flatten() {
             let (scope_kind, named, reference) = match declared.get("project") {
-                Some(project) => ("projects", Named::Project, project),
-                None => ("domains", Named::Domain, &declared["domain"]),
+                Some(project) => ("projects", ReferenceKind::Project, project),
+                None => ("domains", ReferenceKind::Domain, &declared["domain"]),
             };
             let scope_path = resolve_ids(call, named, reference).await?;
-            let role = resolve_ids(call, Named::Role, &declared["role"]).await?;
+            let role = resolve_ids(call, ReferenceKind::Role, &declared["role"]).await?;
             let text = |id: &Value| id.as_str().unwrap_or_default().to_owned();
             wanted.insert(format!(
                 "{scope_kind}/{} {}",

@@ -11,7 +11,7 @@ use super::grant::{self, GROUP_ACTOR, Grants, RoleActor, USER_ACTOR};
 use super::row;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::link_set::{LinkSet, sync_links};
 use crate::object::TYPE_DATA;
 use crate::object::compare::{Comparison, by_fields, missing};
@@ -23,8 +23,12 @@ const USER: TypeDescriptor = row(
     "users",
     "user",
     &[
-        Field::id_of("domain", "domain_id", Named::Domain),
-        Field::id_of("default_project", "default_project_id", Named::Project),
+        Field::id_of("domain", "domain_id", ReferenceKind::Domain),
+        Field::id_of(
+            "default_project",
+            "default_project_id",
+            ReferenceKind::Project,
+        ),
         Field::or_null("email"),
         Field::or_null("password"),
         Field::custom("groups"),
@@ -37,7 +41,7 @@ const GROUP: TypeDescriptor = row(
     "groups",
     "group",
     &[
-        Field::id_of("domain", "domain_id", Named::Domain),
+        Field::id_of("domain", "domain_id", ReferenceKind::Domain),
         Field::custom("roles"),
     ],
 );
@@ -79,7 +83,7 @@ impl LinkSet for Memberships {
     ) -> Result<BTreeSet<String>, Failure> {
         let declared = properties.get("groups").cloned().unwrap_or_default();
         Ok(string_set(Some(
-            &resolve_ids(call, Named::Group, &declared).await?,
+            &resolve_ids(call, ReferenceKind::Group, &declared).await?,
         )))
     }
 

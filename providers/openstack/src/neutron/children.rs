@@ -2,7 +2,7 @@
 //! forwardings.
 
 use crate::child::ChildType;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::ResourceType;
 use crate::object::descriptor::{Field, TypeDescriptor};
@@ -27,7 +27,7 @@ const fn rule(
             fields: OF_POLICY,
             attributes: &[],
         },
-        parent: ("policy", Some(Named::QosPolicy)),
+        parent: ("policy", Some(ReferenceKind::QosPolicy)),
         after: &[],
         deletes_first: false,
     }
@@ -74,7 +74,7 @@ const CHILD_TYPES: &[ChildType] = &[
             status: None,
             fields: &[
                 Field::custom("floating_ip"),
-                Field::id_of("internal_port", "internal_port_id", Named::Port),
+                Field::id_of("internal_port", "internal_port_id", ReferenceKind::Port),
                 Field::renamed("internal_port_number", "internal_port"),
             ],
             attributes: &[],

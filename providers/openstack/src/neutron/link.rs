@@ -19,7 +19,7 @@ use self::gateway::RouterGateway;
 use super::table::one_of;
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::flow::{link_id, names_only};
 use crate::object::Leftovers;
@@ -68,7 +68,7 @@ async fn id_of(
     call: &Call<'_>,
     properties: &Values,
     name: &str,
-    named: Named,
+    named: ReferenceKind,
 ) -> Result<String, Failure> {
     let reference = properties.get(name).cloned().unwrap_or_default();
     let id = resolve_ids(call, named, &reference).await?;
@@ -97,9 +97,9 @@ const INTERFACE: TypeDescriptor = link(
     "OS::Neutron::RouterInterface",
     PORTS,
     &[
-        Field::id_of("router", "device_id", Named::Router),
-        Field::id_of("port", "port_id", Named::Port),
-        Field::id_of("subnet", "subnet_id", Named::Subnet),
+        Field::id_of("router", "device_id", ReferenceKind::Router),
+        Field::id_of("port", "port_id", ReferenceKind::Port),
+        Field::id_of("subnet", "subnet_id", ReferenceKind::Subnet),
     ],
 );
 
@@ -138,12 +138,12 @@ impl ResourceType for RouterInterface {
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let router = id_of(call, properties, "router", Named::Router).await?;
+        let router = id_of(call, properties, "router", ReferenceKind::Router).await?;
         let (body, subnet) = if properties.contains_key("port") {
-            let port = id_of(call, properties, "port", Named::Port).await?;
+            let port = id_of(call, properties, "port", ReferenceKind::Port).await?;
             (json!({ "port_id": port }), String::new())
         } else {
-            let subnet = id_of(call, properties, "subnet", Named::Subnet).await?;
+            let subnet = id_of(call, properties, "subnet", ReferenceKind::Subnet).await?;
             (json!({ "subnet_id": subnet }), format!(":{subnet}"))
         };
         let path = format!("routers/{router}/add_router_interface");
@@ -202,18 +202,18 @@ impl ResourceType for RouterInterface {
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let properties = require_link_properties(properties)?;
-        let router = id_of(call, properties, "router", Named::Router).await?;
+        let router = id_of(call, properties, "router", ReferenceKind::Router).await?;
         let ports = call
             .cloud
             .list(&PORTS, &format!("device_id={}", url_encode(&router)))
             .await?;
         let port_id = |port: &Value| port["id"].as_str().map(str::to_owned);
         if properties.contains_key("port") {
-            let wanted = id_of(call, properties, "port", Named::Port).await?;
+            let wanted = id_of(call, properties, "port", ReferenceKind::Port).await?;
             let attached = ports.iter().filter_map(port_id).find(|id| *id == wanted);
             return Ok(attached.map(|port| format!("{router}:{port}")));
         }
-        let subnet = id_of(call, properties, "subnet", Named::Subnet).await?;
+        let subnet = id_of(call, properties, "subnet", ReferenceKind::Subnet).await?;
         // Skip the router's gateway port, which may be on the same subnet.
         let mut inside = ports
             .iter()
@@ -327,9 +327,9 @@ struct FloatingIpAssociation(&'static AssociationKind);
 impl FloatingIpAssociation {
     async fn port(&self, call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
         if self.0.end == "port_id" {
-            return id_of(call, properties, "port_id", Named::Port).await;
+            return id_of(call, properties, "port_id", ReferenceKind::Port).await;
         }
-        let server = id_of(call, properties, self.0.end, Named::Server).await?;
+        let server = id_of(call, properties, self.0.end, ReferenceKind::Server).await?;
         first_ipv4_port(call, &server).await
     }
 

@@ -10,7 +10,7 @@ use super::table::{STATUS, neutron_value, put_tags};
 use super::value_specs;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::Predecessor;
 use crate::object::compare::satisfies;
@@ -27,9 +27,13 @@ const PORT: TypeDescriptor = TypeDescriptor {
     tag: TagLocation::Description,
     status: Some(STATUS),
     fields: &[
-        Field::id_of("network", "network_id", Named::Network),
-        Field::id_of("security_groups", "security_groups", Named::SecurityGroup),
-        Field::id_of("qos_policy", "qos_policy_id", Named::QosPolicy),
+        Field::id_of("network", "network_id", ReferenceKind::Network),
+        Field::id_of(
+            "security_groups",
+            "security_groups",
+            ReferenceKind::SecurityGroup,
+        ),
+        Field::id_of("qos_policy", "qos_policy_id", ReferenceKind::QosPolicy),
         Field::entries("value_specs"),
         Field::custom("fixed_ips"),
         Field::custom("no_fixed_ips"),
@@ -148,7 +152,8 @@ impl ResourceType for Port {
         let wanted = match step {
             HandoverStep::Release { successor } => {
                 let network = successor.get("network").cloned().unwrap_or_default();
-                if resolve_ids(call, Named::Network, &network).await? != port["network_id"] {
+                if resolve_ids(call, ReferenceKind::Network, &network).await? != port["network_id"]
+                {
                     return Ok(());
                 }
                 without_addresses_of(successor, &current)
@@ -228,7 +233,7 @@ pub(crate) async fn port_body(
         // traffic.
         let default = call
             .cloud
-            .resolve_name(Named::SecurityGroup, "default")
+            .resolve_name(ReferenceKind::SecurityGroup, "default")
             .await?;
         body.insert("security_groups".to_owned(), json!([default]));
     }
@@ -249,7 +254,7 @@ pub(super) async fn addresses_body(call: &Call<'_>, addresses: &[Value]) -> Resu
         if let Some(subnet) = body.remove("subnet") {
             body.insert(
                 "subnet_id".to_owned(),
-                resolve_ids(call, Named::Subnet, &subnet).await?,
+                resolve_ids(call, ReferenceKind::Subnet, &subnet).await?,
             );
         }
         entries.push(Value::Object(body));

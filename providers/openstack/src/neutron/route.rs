@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::link_set::{LinkSet, LinkSetType, TARGET};
 use crate::object::Leftovers;
@@ -39,11 +39,15 @@ const fn row(type_name: &'static str, fields: &'static [Field]) -> TypeDescripto
 
 const ROUTE: TypeDescriptor = row(
     "OS::Neutron::ExtraRoute",
-    &[Field::id_of("router_id", "router_id", Named::Router)],
+    &[Field::id_of(
+        "router_id",
+        "router_id",
+        ReferenceKind::Router,
+    )],
 );
 const ROUTES: TypeDescriptor = row(
     "OS::Neutron::ExtraRouteSet",
-    &[Field::id_of("router", TARGET, Named::Router)],
+    &[Field::id_of("router", TARGET, ReferenceKind::Router)],
 );
 
 /// Formats a route as `DESTINATION via NEXTHOP`.
@@ -79,7 +83,7 @@ async fn existing_routes(
 
 async fn router(call: &Call<'_>, properties: &Values, property: &str) -> Result<String, Failure> {
     let reference = properties.get(property).cloned().unwrap_or_default();
-    let id = resolve_ids(call, Named::Router, &reference).await?;
+    let id = resolve_ids(call, ReferenceKind::Router, &reference).await?;
     Ok(id.as_str().unwrap_or_default().to_owned())
 }
 

@@ -9,7 +9,7 @@ use serde_json::Value;
 use super::port::addresses_body;
 use super::table::{STATUS, neutron_value, put_tags};
 use super::value_specs;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::descriptor::{
     Field, PropertyFilter, TypeDescriptor, fields, is_wanted, resolve_ids,
@@ -114,7 +114,7 @@ async fn gateway_body(call: &Call<'_>, given: &Values) -> Result<Value, Failure>
     if let Some(network) = gateway.remove("network") {
         gateway.insert(
             "network_id".to_owned(),
-            resolve_ids(call, Named::Network, &network).await?,
+            resolve_ids(call, ReferenceKind::Network, &network).await?,
         );
     }
     if let Some(Value::Array(addresses)) = gateway.get("external_fixed_ips") {

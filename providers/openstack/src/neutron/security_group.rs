@@ -15,7 +15,7 @@ use super::table::neutron_value;
 use crate::cidr::network_of;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::TYPE_DATA;
 use crate::object::compare::{Comparison, Mismatch, by_fields, if_resolved};
@@ -306,7 +306,7 @@ async fn declared_rules(
         if by_group {
             rule.remove("remote_ip_prefix");
             let remote = match rule.get("remote_group_id") {
-                Some(remote) => resolve_ids(call, Named::SecurityGroup, remote).await?,
+                Some(remote) => resolve_ids(call, ReferenceKind::SecurityGroup, remote).await?,
                 None => group.into(),
             };
             rule.insert("remote_group_id".to_owned(), remote);

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 use super::{segments, value_specs};
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::compare::{Comparison, by_fields, mismatch};
 use crate::object::descriptor::{
@@ -72,7 +72,7 @@ const ROWS: &[Row] = &[
         Collection::network("networks", "network", "networks"),
         Some(STATUS),
         &[
-            Field::id_of("qos_policy", "qos_policy_id", Named::QosPolicy),
+            Field::id_of("qos_policy", "qos_policy_id", ReferenceKind::QosPolicy),
             Field::entries("value_specs"),
             Field::custom("tags"),
             Field::custom("dhcp_agent_ids"),
@@ -97,9 +97,9 @@ const ROWS: &[Row] = &[
         Collection::network("subnets", "subnet", "subnets"),
         None,
         &[
-            Field::id_of("network", "network_id", Named::Network),
-            Field::id_of("subnetpool", "subnetpool_id", Named::SubnetPool),
-            Field::id_of("segment", "segment_id", Named::Segment),
+            Field::id_of("network", "network_id", ReferenceKind::Network),
+            Field::id_of("subnetpool", "subnetpool_id", ReferenceKind::SubnetPool),
+            Field::id_of("segment", "segment_id", ReferenceKind::Segment),
             Field::or_null("gateway_ip"),
             Field::entries("value_specs"),
             Field::custom("tags"),
@@ -115,8 +115,16 @@ const ROWS: &[Row] = &[
         ),
         None,
         &[
-            Field::id_of("security_group", "security_group_id", Named::SecurityGroup),
-            Field::id_of("remote_group", "remote_group_id", Named::SecurityGroup),
+            Field::id_of(
+                "security_group",
+                "security_group_id",
+                ReferenceKind::SecurityGroup,
+            ),
+            Field::id_of(
+                "remote_group",
+                "remote_group_id",
+                ReferenceKind::SecurityGroup,
+            ),
             Field::or_null("protocol"),
         ],
         &[],
@@ -126,9 +134,13 @@ const ROWS: &[Row] = &[
         Collection::network("floatingips", "floatingip", "floatingips"),
         None,
         &[
-            Field::id_of("floating_network", "floating_network_id", Named::Network),
-            Field::id_of("floating_subnet", "subnet_id", Named::Subnet),
-            Field::id_of("port_id", "port_id", Named::Port),
+            Field::id_of(
+                "floating_network",
+                "floating_network_id",
+                ReferenceKind::Network,
+            ),
+            Field::id_of("floating_subnet", "subnet_id", ReferenceKind::Subnet),
+            Field::id_of("port_id", "port_id", ReferenceKind::Port),
             Field::or_null("fixed_ip_address"),
             Field::entries("value_specs"),
         ],
@@ -158,7 +170,11 @@ const ROWS: &[Row] = &[
             "OS::Neutron::AddressScope",
             Collection::network("address-scopes", "address_scope", "address_scopes"),
             None,
-            &[Field::id_of("tenant_id", "tenant_id", Named::Project)],
+            &[Field::id_of(
+                "tenant_id",
+                "tenant_id",
+                ReferenceKind::Project,
+            )],
             &[],
         ),
         TagLocation::Name,
@@ -168,7 +184,11 @@ const ROWS: &[Row] = &[
         Collection::network("subnetpools", "subnetpool", "subnetpools"),
         None,
         &[
-            Field::id_of("address_scope", "address_scope_id", Named::AddressScope),
+            Field::id_of(
+                "address_scope",
+                "address_scope_id",
+                ReferenceKind::AddressScope,
+            ),
             Field::custom("tags"),
         ],
         &[],
@@ -185,7 +205,11 @@ const ROWS: &[Row] = &[
                 "OS::Nova::FloatingIP",
                 Collection::network("floatingips", "floatingip", "floatingips"),
                 None,
-                &[Field::id_of("pool", "floating_network_id", Named::Network)],
+                &[Field::id_of(
+                    "pool",
+                    "floating_network_id",
+                    ReferenceKind::Network,
+                )],
                 &[],
             )
             .descriptor
@@ -220,7 +244,11 @@ const ROWS: &[Row] = &[
         "OS::Neutron::Segment",
         Collection::network("segments", "segment", "segments"),
         None,
-        &[Field::id_of("network", "network_id", Named::Network)],
+        &[Field::id_of(
+            "network",
+            "network_id",
+            ReferenceKind::Network,
+        )],
         &[],
     ),
 ];
@@ -454,13 +482,13 @@ async fn sole_external_network(call: &Call<'_>) -> Result<String, Failure> {
 }
 
 /// Returns the kind of object that an RBAC policy shares.
-fn rbac_object_kind(properties: &Values) -> Option<Named> {
+fn rbac_object_kind(properties: &Values) -> Option<ReferenceKind> {
     Some(match properties.get("object_type")?.as_str()? {
-        "network" => Named::Network,
-        "qos_policy" => Named::QosPolicy,
-        "security_group" => Named::SecurityGroup,
-        "address_scope" => Named::AddressScope,
-        "subnetpool" => Named::SubnetPool,
+        "network" => ReferenceKind::Network,
+        "qos_policy" => ReferenceKind::QosPolicy,
+        "security_group" => ReferenceKind::SecurityGroup,
+        "address_scope" => ReferenceKind::AddressScope,
+        "subnetpool" => ReferenceKind::SubnetPool,
         _ => return None,
     })
 }

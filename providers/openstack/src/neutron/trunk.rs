@@ -13,7 +13,7 @@ use async_trait::async_trait;
 use serde_json::{Value, json};
 
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::descriptor::{Field, PropertyFilter, TypeDescriptor, fields, id, resolve_ids};
 use crate::object::tag::{self, TagLocation, format_tag, instance_in, strip_tag};
@@ -24,7 +24,7 @@ const TRUNK: TypeDescriptor = TypeDescriptor {
     collection: Collection::network("trunks", "trunk", "trunks"),
     tag: TagLocation::Description,
     status: None,
-    fields: &[Field::id_of("port", "port_id", Named::Port)],
+    fields: &[Field::id_of("port", "port_id", ReferenceKind::Port)],
     attributes: &[],
 };
 
@@ -36,7 +36,7 @@ async fn sub_ports(call: &Call<'_>, properties: &Values) -> Result<Vec<Value>, F
     let mut sub_ports = Vec::new();
     for declared in declared.into_iter().flatten() {
         sub_ports.push(json!({
-            "port_id": resolve_ids(call, Named::Port, &declared["port"]).await?,
+            "port_id": resolve_ids(call, ReferenceKind::Port, &declared["port"]).await?,
             "segmentation_type": declared["segmentation_type"],
             "segmentation_id": declared["segmentation_id"],
         }));

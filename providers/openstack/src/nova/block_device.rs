@@ -7,7 +7,7 @@ use anneal_provider::{Failure, Values};
 use serde_json::{Value, json};
 
 use crate::cinder::attach_version;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::Call;
 use crate::object::descriptor::resolve_ids;
 
@@ -75,7 +75,8 @@ pub(super) async fn add_mappings(
             }
         }
         if let Some(volume_type) = disk.get("volume_type") {
-            mapping["volume_type"] = resolve_ids(call, Named::VolumeType, volume_type).await?;
+            mapping["volume_type"] =
+                resolve_ids(call, ReferenceKind::VolumeType, volume_type).await?;
             version = version.max(Some(VOLUME_TYPE_VERSION));
         }
         disks.push(mapping);
@@ -86,9 +87,9 @@ pub(super) async fn add_mappings(
 
 async fn source(call: &Call<'_>, disk: &Values, boot_index: i64) -> Result<Value, Failure> {
     let sources = [
-        ("volume_id", "volume", Named::Volume),
-        ("snapshot_id", "snapshot", Named::Snapshot),
-        ("image", "image", Named::Image),
+        ("volume_id", "volume", ReferenceKind::Volume),
+        ("snapshot_id", "snapshot", ReferenceKind::Snapshot),
+        ("image", "image", ReferenceKind::Image),
     ];
     for (name, source, named) in sources {
         if let Some(reference) = disk.get(name) {
@@ -138,7 +139,7 @@ pub(super) async fn declared_volumes(
 ) -> Result<BTreeSet<String>, Failure> {
     let mut volumes = BTreeSet::new();
     for disk in disks(properties).collect::<Vec<_>>() {
-        let volume = resolve_ids(call, Named::Volume, &disk["volume_id"]).await?;
+        let volume = resolve_ids(call, ReferenceKind::Volume, &disk["volume_id"]).await?;
         volumes.extend(as_text(&volume).filter(|volume| !volume.is_empty()));
     }
     Ok(volumes)

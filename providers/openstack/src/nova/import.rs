@@ -10,7 +10,7 @@ use super::selector::{Matching, selectors};
 use super::server::{Server, metadata};
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::compare::{Comparison, Mismatch, by_fields, if_resolved, mismatch, missing};
 use crate::object::descriptor::{id, resolve_ids, string_set};
 use crate::object::tag::{TagLocation, format_tag};
@@ -40,9 +40,9 @@ pub(super) async fn compare(
     Ok(match name {
         "flavor" | "image" => {
             let named = if name == "flavor" {
-                Named::Flavor
+                ReferenceKind::Flavor
             } else {
-                Named::Image
+                ReferenceKind::Image
             };
             mismatch(
                 name,

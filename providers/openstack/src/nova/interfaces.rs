@@ -13,7 +13,7 @@ use super::ports::{self, implicit_ports};
 use super::selector::{Matching, selectors};
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::{Named, is_uuid};
+use crate::cloud::find::{ReferenceKind, is_uuid};
 use crate::cloud::listing::Collection;
 use crate::object::compare::if_resolved;
 use crate::object::descriptor::{id, resolve_ids};
@@ -332,7 +332,7 @@ async fn configure_port(
     if let Some(groups) = groups.filter(|groups| **groups != json!([]))
         && has_port_security(call, &interface["net_id"]).await?
     {
-        port["security_groups"] = resolve_ids(call, Named::SecurityGroup, groups).await?;
+        port["security_groups"] = resolve_ids(call, ReferenceKind::SecurityGroup, groups).await?;
     }
     let path = PORTS.object_path(interface["port_id"].as_str().unwrap_or_default());
     let body = json!({ "port": port });

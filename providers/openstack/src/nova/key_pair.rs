@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 use ssh_key::private::{Ed25519Keypair, PrivateKey};
 
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::cloud::listing::REFERENCE;
 use crate::cloud::{Cloud, Service};
@@ -40,7 +40,7 @@ const PAIR: TypeDescriptor = TypeDescriptor {
     },
     tag: TagLocation::None,
     status: None,
-    fields: &[Field::id_of("user", "user_id", Named::User)],
+    fields: &[Field::id_of("user", "user_id", ReferenceKind::User)],
     attributes: &[],
 };
 
@@ -161,7 +161,7 @@ const USER_SEPARATOR: char = '/';
 async fn id_of(call: &Call<'_>, properties: &Values) -> Result<String, Failure> {
     let name = text(properties, "name");
     let user = properties.get("user").cloned().unwrap_or_default();
-    let user = resolve_ids(call, Named::User, &user).await?;
+    let user = resolve_ids(call, ReferenceKind::User, &user).await?;
     Ok(match user.as_str() {
         None | Some("") => name.to_owned(),
         Some(user) => format!("{user}{USER_SEPARATOR}{name}"),

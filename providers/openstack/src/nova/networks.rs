@@ -12,7 +12,7 @@ use sha2::{Digest, Sha256};
 use super::SERVERS;
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::neutron::port_body;
 use crate::object::Call;
@@ -151,11 +151,11 @@ pub(super) async fn add_networks(
             put.has_implicit_ports = true;
             json!({ "port": ensure_implicit_port(call, properties, network, index, &ports).await? })
         } else if let Some(port) = network.get("port") {
-            json!({ "port": resolve_ids(call, Named::Port, port).await? })
+            json!({ "port": resolve_ids(call, ReferenceKind::Port, port).await? })
         } else {
             let reference = network.get("network").cloned().unwrap_or_default();
             let mut interface =
-                json!({ "uuid": resolve_ids(call, Named::Network, &reference).await? });
+                json!({ "uuid": resolve_ids(call, ReferenceKind::Network, &reference).await? });
             if let Some(address) = network.get("fixed_ip") {
                 interface["fixed_ip"] = address.clone();
             }
@@ -225,7 +225,7 @@ async fn ensure_implicit_port(
     if let Some(subnet) = network.get("subnet") {
         address.insert(
             "subnet_id".to_owned(),
-            resolve_ids(call, Named::Subnet, subnet).await?,
+            resolve_ids(call, ReferenceKind::Subnet, subnet).await?,
         );
     }
     if let Some(fixed) = network.get("fixed_ip") {
@@ -236,7 +236,7 @@ async fn ensure_implicit_port(
         .and_then(Value::as_str)
         .map(str::to_owned);
     let network_id = match (network.get("network"), of_subnet) {
-        (Some(reference), _) => resolve_ids(call, Named::Network, reference).await?,
+        (Some(reference), _) => resolve_ids(call, ReferenceKind::Network, reference).await?,
         (None, Some(subnet)) => {
             let subnet = call.cloud.read_cached(&SUBNETS, &subnet).await?;
             subnet
@@ -254,7 +254,7 @@ async fn ensure_implicit_port(
     {
         body.insert(
             "security_groups".to_owned(),
-            resolve_ids(call, Named::SecurityGroup, groups).await?,
+            resolve_ids(call, ReferenceKind::SecurityGroup, groups).await?,
         );
     }
     body.insert("network_id".to_owned(), network_id);

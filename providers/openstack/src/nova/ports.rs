@@ -14,7 +14,7 @@ use super::networks::{NETWORKS, PORTS, declared, needs_implicit_port, port_name,
 use super::selector::{Matching, Selector, selectors};
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::neutron::port_body;
 use crate::object::compare::satisfies;
 use crate::object::descriptor::{id, resolve_ids};
@@ -178,7 +178,9 @@ async fn explicit_ports(
 ) -> Result<Vec<Value>, Failure> {
     let mut explicit = Vec::new();
     for port in entries.iter().filter_map(|entry| entry.get("port")) {
-        match crate::object::compare::if_resolved(resolve_ids(call, Named::Port, port).await)? {
+        match crate::object::compare::if_resolved(
+            resolve_ids(call, ReferenceKind::Port, port).await,
+        )? {
             Some(id) => explicit.push(id),
             None => explicit.extend(attached.iter().map(|it| it["port_id"].clone())),
         }
@@ -231,7 +233,7 @@ async fn changed_fields(
             Some(groups) => groups.clone(),
             None => json!(["default"]),
         };
-        let groups = resolve_ids(call, Named::SecurityGroup, &groups).await?;
+        let groups = resolve_ids(call, ReferenceKind::SecurityGroup, &groups).await?;
         body.insert("security_groups".to_owned(), groups);
     }
     Ok(body)

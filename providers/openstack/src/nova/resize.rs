@@ -10,7 +10,7 @@ use super::server::metadata;
 use super::user_data;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::descriptor::{id, resolve_ids};
 use crate::object::status::poll_until;
 use crate::object::{Call, ResourceType, restore};
@@ -34,7 +34,10 @@ pub(super) async fn effective_changes(
     changed: &BTreeSet<String>,
 ) -> Result<BTreeSet<String>, Failure> {
     let mut changed = changed.clone();
-    for (name, named) in [("flavor", Named::Flavor), ("image", Named::Image)] {
+    for (name, named) in [
+        ("flavor", ReferenceKind::Flavor),
+        ("image", ReferenceKind::Image),
+    ] {
         if changed.contains(name)
             && let Some(reference) = properties.get(name)
             && resolve_ids(call, named, reference).await? == server[name]["id"]
@@ -94,7 +97,7 @@ pub(super) async fn has_flavor(
     properties: &Values,
 ) -> Result<bool, Failure> {
     let declared = properties.get("flavor").cloned().unwrap_or_default();
-    Ok(resolve_ids(call, Named::Flavor, &declared).await? == server["flavor"]["id"])
+    Ok(resolve_ids(call, ReferenceKind::Flavor, &declared).await? == server["flavor"]["id"])
 }
 
 /// Confirms a resize and waits until the server leaves `VERIFY_RESIZE`.
@@ -156,7 +159,7 @@ pub(super) async fn rebuild(
 ) -> Result<(), Failure> {
     let server_id = id(server)?;
     let image = match properties.get("image") {
-        Some(image) => resolve_ids(call, Named::Image, image).await?,
+        Some(image) => resolve_ids(call, ReferenceKind::Image, image).await?,
         None => server["image"]["id"].clone(),
     };
     let mut rebuild = json!({ "imageRef": image });

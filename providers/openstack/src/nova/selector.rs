@@ -4,7 +4,7 @@ use anneal_provider::{Failure, Values};
 use serde_json::Value;
 
 use super::networks::declared;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::Call;
 use crate::object::compare::satisfies;
 use crate::object::descriptor::resolve_ids;
@@ -32,9 +32,9 @@ pub(super) async fn selectors(
         let get = |key: &str| entry.get(key).cloned().unwrap_or_default();
         let mac_address = get("port_extra_properties")["mac_address"].clone();
         selectors.push(Selector {
-            port: resolve_ids(call, Named::Port, &get("port")).await?,
-            network: resolve_ids(call, Named::Network, &get("network")).await?,
-            subnet: resolve_ids(call, Named::Subnet, &get("subnet")).await?,
+            port: resolve_ids(call, ReferenceKind::Port, &get("port")).await?,
+            network: resolve_ids(call, ReferenceKind::Network, &get("network")).await?,
+            subnet: resolve_ids(call, ReferenceKind::Subnet, &get("subnet")).await?,
             fixed_ip: get("fixed_ip"),
             mac_address: if mac_address == "" {
                 Value::Null

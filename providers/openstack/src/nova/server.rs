@@ -19,7 +19,7 @@ use super::{
 };
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::Predecessor;
 use crate::object::TYPE_DATA;
 use crate::object::compare::Comparison;
@@ -55,8 +55,8 @@ const SERVER: TypeDescriptor = TypeDescriptor {
         deletes_async: true,
     }),
     fields: &[
-        Field::id_of("flavor", "flavorRef", Named::Flavor),
-        Field::id_of("image", "imageRef", Named::Image),
+        Field::id_of("flavor", "flavorRef", ReferenceKind::Flavor),
+        Field::id_of("image", "imageRef", ReferenceKind::Image),
         Field::renamed("admin_pass", "adminPass"),
         Field::renamed("diskConfig", "OS-DCF:diskConfig"),
         Field::custom("networks"),
@@ -301,7 +301,7 @@ impl ResourceType for Server {
         }
         if changed.contains("flavor") {
             let flavor = properties.get("flavor").cloned().unwrap_or_default();
-            let flavor = resolve_ids(call, Named::Flavor, &flavor).await?;
+            let flavor = resolve_ids(call, ReferenceKind::Flavor, &flavor).await?;
             resize::resize(call, self, object, &flavor).await?;
         }
         if changed.contains(restore::PROPERTY) {

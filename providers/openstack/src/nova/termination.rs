@@ -15,7 +15,7 @@ use super::SERVERS;
 use super::block_device::disks;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::{Named, is_uuid};
+use crate::cloud::find::{ReferenceKind, is_uuid};
 use crate::object::compare::if_resolved;
 use crate::object::{Call, ObjectRecord};
 
@@ -92,7 +92,7 @@ pub(super) async fn preserve(
     for volume in volumes {
         let id = if_resolved(
             call.cloud
-                .resolve_name(Named::Volume, &volume.reference)
+                .resolve_name(ReferenceKind::Volume, &volume.reference)
                 .await,
         )?;
         let Some(attached) = attached else {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::object::Call;
 use crate::object::descriptor::{resolve_ids, string_set};
 
@@ -34,7 +34,7 @@ pub(crate) async fn projects(
 ) -> Result<BTreeSet<String>, Failure> {
     let declared = properties.get(name).cloned().unwrap_or_default();
     Ok(string_set(Some(
-        &resolve_ids(call, Named::Project, &declared).await?,
+        &resolve_ids(call, ReferenceKind::Project, &declared).await?,
     )))
 }
 

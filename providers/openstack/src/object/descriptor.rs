@@ -8,7 +8,7 @@ use anneal_provider::{Failure, FailureClass, Kind, TypeSchema, Values, physical_
 use serde_json::{Value, json};
 
 use crate::cloud::Service;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::cloud::listing::Collection;
 use crate::object::Call;
 use crate::object::status::Status;
@@ -70,7 +70,7 @@ pub(crate) enum Conversion {
     /// The value is sent unchanged.
     Value,
     /// The name, or each name in a list, is resolved to an ID.
-    IdOf(Named),
+    IdOf(ReferenceKind),
     /// An empty string is sent as null. Other values are sent unchanged.
     EmptyIsNull,
     /// The value is a map whose entries become top-level fields.
@@ -89,7 +89,11 @@ impl Field {
         }
     }
 
-    pub(crate) const fn id_of(property: &'static str, field: &'static str, named: Named) -> Self {
+    pub(crate) const fn id_of(
+        property: &'static str,
+        field: &'static str,
+        named: ReferenceKind,
+    ) -> Self {
         let conversion = Conversion::IdOf(named);
         Self {
             property,
@@ -224,7 +228,7 @@ pub(crate) fn cleared_fields(
 /// Resolves a name, or each name in a list, to an ID.
 pub(crate) async fn resolve_ids(
     call: &Call<'_>,
-    named: Named,
+    named: ReferenceKind,
     value: &Value,
 ) -> Result<Value, Failure> {
     Ok(match value {

@@ -184,13 +184,13 @@ async fn an_implicit_port_that_another_server_uses_is_not_deleted() {
         Ok(())
     );
     let second = Resource::create(&cloud, "second", SERVER, declared).await;
-    let mut made = first.made.clone();
+    let mut object = first.made.clone();
     first.delete().await;
-    made.physical_id = port.as_str().expect("the address has a port ID").to_owned();
-    let found = crate::support::found(cloud.read("port", PORT, &made).await);
+    object.physical_id = port.as_str().expect("the address has a port ID").to_owned();
+    let found = crate::support::found(cloud.read("port", PORT, &object).await);
     assert_eq!(found.made.attributes["device_id"], second.id());
     second.delete().await;
-    cloud.delete("first", PORT, &made).await;
+    cloud.delete("first", PORT, &object).await;
     fixtures.clear().await;
 }
 

@@ -114,31 +114,31 @@ async fn externally_attached_interface_is_reported_but_not_detached() {
     let (net, _) = fixtures.network("10.82.0.0/24").await;
     let port = json!({ "network": net });
     let port = cloud.create("port", PORT, &port).await;
-    let made = cloud.create("server", SERVER, &server()).await;
-    let other = import_as(&cloud, "other", SERVER, &made.physical_id).await;
+    let created = cloud.create("server", SERVER, &server()).await;
+    let other = import_as(&cloud, "other", SERVER, &created.physical_id).await;
     let mut more = server();
     more["networks"] = json!([{ "network": "private" }, { "port": port.physical_id }]);
     done(cloud.update("other", SERVER, &other, &more).await);
     // The steps above imitate a manual change by importing the server into a second resource,
     // `other`. As a side effect, that changed the ownership tag. Import the server back to restore
     // the tag.
-    import_as(&cloud, "server", SERVER, &made.physical_id).await;
+    import_as(&cloud, "server", SERVER, &created.physical_id).await;
     let server_of_port = async || {
         let read = found(cloud.read("port", PORT, &port).await);
         read.made.attributes["show"]["device_id"].clone()
     };
 
-    let read = found(cloud.read("server", SERVER, &made).await);
+    let read = found(cloud.read("server", SERVER, &created).await);
     assert_eq!(read.differences.len(), 1, "{:?}", format_differences(&read));
-    let healed = done(cloud.update("server", SERVER, &made, &server()).await);
-    assert_eq!(server_of_port().await, made.physical_id);
+    let healed = done(cloud.update("server", SERVER, &created, &server()).await);
+    assert_eq!(server_of_port().await, created.physical_id);
     let read = found(cloud.read("server", SERVER, &healed).await);
     assert_eq!(format_differences(&read), Vec::<String>::new());
     let mut less = server();
     less["networks"] = json!([{ "allocate_network": "none" }]);
     let lessened = done(cloud.update("server", SERVER, &healed, &less).await);
     assert_eq!(lessened.attributes["networks"]["private"], Value::Null);
-    assert_eq!(server_of_port().await, made.physical_id);
+    assert_eq!(server_of_port().await, created.physical_id);
 
     cloud.delete("server", SERVER, &lessened).await;
     cloud.delete("port", PORT, &port).await;
@@ -149,12 +149,12 @@ async fn externally_attached_interface_is_reported_but_not_detached() {
 async fn external_rename_is_ignored_and_deletion_is_detected() {
     let cloud = Cloud::start().await;
     let declared = server();
-    let made = cloud.create("server", SERVER, &declared).await;
-    let other = import_as(&cloud, "other", SERVER, &made.physical_id).await;
+    let created = cloud.create("server", SERVER, &declared).await;
+    let other = import_as(&cloud, "other", SERVER, &created.physical_id).await;
     let mut renamed = declared.clone();
     renamed["name"] = json!("renamed by hand");
     done(cloud.update("other", SERVER, &other, &renamed).await);
-    let read = found(cloud.read("server", SERVER, &made).await);
+    let read = found(cloud.read("server", SERVER, &created).await);
     assert_eq!(
         format_differences(&read),
         Vec::<String>::new(),
@@ -162,7 +162,7 @@ async fn external_rename_is_ignored_and_deletion_is_detected() {
     );
     cloud.delete("other", SERVER, &other).await;
     assert!(matches!(
-        cloud.read("server", SERVER, &made).await,
+        cloud.read("server", SERVER, &created).await,
         Observed::Absent { .. }
     ));
 }

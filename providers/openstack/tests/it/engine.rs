@@ -117,10 +117,10 @@ impl<'a> Engine<'a> {
             properties: &original.properties,
             private: &[],
         };
-        let made = self.provider.import(&self.context(name), request).await;
+        let imported = self.provider.import(&self.context(name), request).await;
         Resource {
             name,
-            made: made.unwrap_or_else(|failure| panic!("{name}: {failure}")),
+            made: imported.unwrap_or_else(|failure| panic!("{name}: {failure}")),
             ..original.clone()
         }
     }

@@ -19,24 +19,24 @@ async fn create_and_verify(
     type_name: &str,
     properties: &Value,
 ) -> ObjectState {
-    let made = cloud.create(name, type_name, properties).await;
-    let read = found(cloud.read(name, type_name, &made).await);
+    let created = cloud.create(name, type_name, properties).await;
+    let read = found(cloud.read(name, type_name, &created).await);
     assert_eq!(
         format_differences(&read),
         Vec::<String>::new(),
         "{name} should have no drift"
     );
-    let again = done(cloud.update(name, type_name, &made, properties).await);
+    let again = done(cloud.update(name, type_name, &created, properties).await);
     assert_eq!(
-        again.physical_id, made.physical_id,
+        again.physical_id, created.physical_id,
         "{name} should keep its physical ID"
     );
     again
 }
 
-async fn delete_and_verify(cloud: &Cloud, name: &str, type_name: &str, made: &ObjectState) {
-    cloud.delete(name, type_name, made).await;
-    let read = cloud.read(name, type_name, made).await;
+async fn delete_and_verify(cloud: &Cloud, name: &str, type_name: &str, object: &ObjectState) {
+    cloud.delete(name, type_name, object).await;
+    let read = cloud.read(name, type_name, object).await;
     assert!(
         matches!(read, Observed::Absent { .. }),
         "{name} should be deleted"

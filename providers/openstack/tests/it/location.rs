@@ -17,15 +17,15 @@ async fn assert_stays(engine: &Engine<'_>, resource: &Resource) -> Resource {
     let plan = engine.plan(resource).await;
     assert_eq!(plan, Ok(PlannedAction::Nothing), "{config}");
     assert_eq!(engine.exists(resource).await, Ok(true), "{config}");
-    let made = done(
+    let object = done(
         engine
             .update(resource)
             .await
             .expect("the update should succeed"),
     );
-    assert_eq!(made.physical_id, resource.made.physical_id);
+    assert_eq!(object.physical_id, resource.made.physical_id);
     Resource {
-        made,
+        made: object,
         ..resource.clone()
     }
 }
@@ -119,13 +119,13 @@ async fn wrong_project_is_refused_even_if_other_settings_changed() {
     // digests match that login except for the region. The provider must refuse instead of treating
     // this as an intended move.
     let other = engine.as_user("admin", "admin");
-    let mut asked = other.config["auth"]
+    let mut auth_config = other.config["auth"]
         .as_object()
         .expect("`auth` is a JSON object")
         .clone();
-    asked.retain(|key, _| key == "auth_url" || key.starts_with("project"));
-    let asked = json!(PropertyDigests::of(&asked));
-    let stored = volume.edited(|private| private["asked"] = asked);
+    auth_config.retain(|key, _| key == "auth_url" || key.starts_with("project"));
+    let auth_config = json!(PropertyDigests::of(&auth_config));
+    let stored = volume.edited(|private| private["asked"] = auth_config);
     assert!(other.plan(&stored).await.is_err());
     other.assert_refuses(&stored).await;
 }

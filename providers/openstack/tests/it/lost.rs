@@ -102,7 +102,7 @@ async fn forgotten_object_is_found_by_its_ownership_tag() {
     const VOLUME: &str = "OS::Cinder::Volume";
     let cloud = Cloud::start().await;
     let wanted = json!({ "size": 1, "name": "forgotten" });
-    let made = cloud.create("own", VOLUME, &wanted).await;
+    let created = cloud.create("own", VOLUME, &wanted).await;
     let properties = values(&wanted);
     let left = async |name: &str| {
         let request = LookUpRequest {
@@ -112,9 +112,9 @@ async fn forgotten_object_is_found_by_its_ownership_tag() {
         let call = cloud.call(name);
         cloud.provider.left_by_another_cluster(&call, request).await
     };
-    assert_eq!(left("own").await, Ok(Some(made.physical_id.clone())));
+    assert_eq!(left("own").await, Ok(Some(created.physical_id.clone())));
     assert_eq!(left("other").await, Ok(None));
-    cloud.delete("own", VOLUME, &made).await;
+    cloud.delete("own", VOLUME, &created).await;
 }
 
 #[tokio::test]
@@ -215,8 +215,8 @@ async fn session_renews_expired_token() {
     // that the session still has its service endpoints after that login.
     for name in ["first", "second"] {
         let properties = json!({ "name": name });
-        let made = cloud.create(name, "OS::Neutron::Net", &properties).await;
-        cloud.delete(name, "OS::Neutron::Net", &made).await;
+        let created = cloud.create(name, "OS::Neutron::Net", &properties).await;
+        cloud.delete(name, "OS::Neutron::Net", &created).await;
     }
     found(cloud.read("before", "OS::Neutron::Net", &before).await);
 }

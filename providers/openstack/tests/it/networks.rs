@@ -18,14 +18,14 @@ const ASSOCIATION: &str = "OS::Neutron::FloatingIPAssociation";
 async fn update_out_of_band(
     cloud: &Cloud,
     type_name: &str,
-    made: &ObjectState,
+    object: &ObjectState,
     properties: &Value,
 ) {
     let known = ObjectState {
-        physical_id: made.physical_id.clone(),
+        physical_id: object.physical_id.clone(),
         // This helper updates the object as a different instance. The provider allows that only if
         // the stored attributes have the object's current ownership tag, so copy them.
-        attributes: made.attributes.clone(),
+        attributes: object.attributes.clone(),
         ..ObjectState::default()
     };
     done(
@@ -36,8 +36,8 @@ async fn update_out_of_band(
 }
 
 /// Returns the object's drift as formatted strings.
-async fn drift(cloud: &Cloud, name: &str, type_name: &str, made: &ObjectState) -> Vec<String> {
-    format_differences(&found(cloud.read(name, type_name, made).await))
+async fn drift(cloud: &Cloud, name: &str, type_name: &str, object: &ObjectState) -> Vec<String> {
+    format_differences(&found(cloud.read(name, type_name, object).await))
 }
 
 #[tokio::test]

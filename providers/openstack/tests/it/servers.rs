@@ -21,11 +21,11 @@ async fn added_interface_gets_server_security_groups() {
     let web = cloud.create("web", GROUP, &json!({})).await;
     let mut declared = server(&json!([{ "network": "private" }]));
     declared["security_groups"] = json!([web.physical_id]);
-    let made = cloud.create("server", SERVER, &declared).await;
+    let object = cloud.create("server", SERVER, &declared).await;
     declared["networks"] = json!([{ "network": "private" }, { "network": net }]);
-    let made = done(cloud.update("server", SERVER, &made, &declared).await);
+    let object = done(cloud.update("server", SERVER, &object, &declared).await);
 
-    let groups = made.attributes["show"]["security_groups"].as_array();
+    let groups = object.attributes["show"]["security_groups"].as_array();
     let groups = groups.expect("the server has security groups");
     let name = &web.attributes["show"]["name"];
     assert!(
@@ -33,7 +33,7 @@ async fn added_interface_gets_server_security_groups() {
         "{groups:?}"
     );
 
-    cloud.delete("server", SERVER, &made).await;
+    cloud.delete("server", SERVER, &object).await;
     cloud.delete("web", GROUP, &web).await;
     fixtures.clear().await;
 }
@@ -51,24 +51,24 @@ async fn agent_digest_survives_metadata_update() {
         type_name: SERVER,
         properties: &properties,
     };
-    let made = done(
+    let object = done(
         cloud
             .provider
             .apply(&ctx, create)
             .await
             .expect("the create should succeed"),
     );
-    let digest = made.attributes["anneal_agent"].clone();
-    assert_eq!(digest.as_str().map(str::len), Some(64), "{made:?}");
+    let digest = object.attributes["anneal_agent"].clone();
+    assert_eq!(digest.as_str().map(str::len), Some(64), "{object:?}");
 
     declared["metadata"] = json!({ "tier": "db" });
-    let made = done(cloud.update("server", SERVER, &made, &declared).await);
-    assert_eq!(made.attributes["anneal_agent"], digest);
-    let Observed::Present(found) = cloud.read("server", SERVER, &made).await else {
+    let object = done(cloud.update("server", SERVER, &object, &declared).await);
+    assert_eq!(object.attributes["anneal_agent"], digest);
+    let Observed::Present(found) = cloud.read("server", SERVER, &object).await else {
         panic!("the server should exist");
     };
     assert!(found.differences.is_empty(), "{found:?}");
-    cloud.delete("server", SERVER, &made).await;
+    cloud.delete("server", SERVER, &object).await;
 }
 
 #[tokio::test]
@@ -80,26 +80,26 @@ async fn allocate_network_attaches_and_detaches_interface() {
         return;
     }
     let with_allocation = |word: &str| server(&json!([{ "allocate_network": word }]));
-    let mut made = cloud
+    let mut object = cloud
         .create("server", SERVER, &with_allocation("none"))
         .await;
-    assert_eq!(made.attributes["networks"], json!({}));
-    made = done(
+    assert_eq!(object.attributes["networks"], json!({}));
+    object = done(
         cloud
-            .update("server", SERVER, &made, &with_allocation("auto"))
+            .update("server", SERVER, &object, &with_allocation("auto"))
             .await,
     );
     assert!(
-        made.attributes["networks"]["private"][0].is_string(),
-        "{made:?}"
+        object.attributes["networks"]["private"][0].is_string(),
+        "{object:?}"
     );
-    made = done(
+    object = done(
         cloud
-            .update("server", SERVER, &made, &with_allocation("none"))
+            .update("server", SERVER, &object, &with_allocation("none"))
             .await,
     );
-    assert_eq!(made.attributes["networks"], json!({}));
-    cloud.delete("server", SERVER, &made).await;
+    assert_eq!(object.attributes["networks"], json!({}));
+    cloud.delete("server", SERVER, &object).await;
 }
 
 #[tokio::test]
@@ -112,25 +112,25 @@ async fn soft_deleted_server_is_absent_and_force_deleted() {
     let mut fixtures = Fixtures::new(&cloud);
     let (net, _) = fixtures.network("10.83.0.0/24").await;
     let declared = server(&json!([{ "network": net }]));
-    let made = cloud.create("server", SERVER, &declared).await;
+    let created = cloud.create("server", SERVER, &declared).await;
 
     // Simulate a user deleting the server outside Anneal, which leaves the server soft-deleted.
     // Anneal follows its own delete with a force-delete, so make that second request fail.
     fake.fault(Fault::on("compute", "POST", "/action$").refused(403));
     let deletion = ApplyRequest::Delete {
         type_name: SERVER,
-        prior: prior(&made),
+        prior: prior(&created),
         half_made: false,
     };
     let deletion = cloud.provider.apply(&cloud.call("server"), deletion).await;
     assert!(deletion.is_err(), "{deletion:?}");
     fake.clear_faults();
-    let read = cloud.read("server", SERVER, &made).await;
+    let read = cloud.read("server", SERVER, &created).await;
     assert!(matches!(read, Observed::Absent { .. }), "{read:?}");
-    let update = cloud.update("server", SERVER, &made, &declared).await;
+    let update = cloud.update("server", SERVER, &created, &declared).await;
     assert_eq!(update, Applied::Gone);
 
-    cloud.delete("server", SERVER, &made).await;
+    cloud.delete("server", SERVER, &created).await;
     assert_eq!(fake.inventory()["servers"], json!([]));
     fixtures.clear().await;
 }
@@ -139,32 +139,32 @@ async fn soft_deleted_server_is_absent_and_force_deleted() {
 async fn server_is_suspended_while_its_stack_is_suspended() {
     let cloud = Cloud::start().await;
     let declared = server(&json!([{ "network": "private" }]));
-    let made = cloud.create("server", SERVER, &declared).await;
-    let status = async |made: &ObjectState| {
-        let found = found(cloud.read("server", SERVER, made).await);
+    let object = cloud.create("server", SERVER, &declared).await;
+    let status = async |object: &ObjectState| {
+        let found = found(cloud.read("server", SERVER, object).await);
         found.made.attributes["show"]["status"].clone()
     };
     let mut suspended = declared.clone();
     suspended["suspended"] = true.into();
-    let made = done(cloud.update("server", SERVER, &made, &suspended).await);
-    assert_eq!(status(&made).await, "SUSPENDED");
+    let object = done(cloud.update("server", SERVER, &object, &suspended).await);
+    assert_eq!(status(&object).await, "SUSPENDED");
     // An unrelated update must not resume the server.
     suspended["metadata"] = json!({ "a": "b" });
-    let made = done(cloud.update("server", SERVER, &made, &suspended).await);
-    assert_eq!(status(&made).await, "SUSPENDED");
+    let object = done(cloud.update("server", SERVER, &object, &suspended).await);
+    assert_eq!(status(&object).await, "SUSPENDED");
 
     let (before, properties) = (values(&suspended), values(&declared));
     let request = ApplyRequest::Update {
         type_name: SERVER,
         prior: Prior {
             properties: Some(&before),
-            ..prior(&made)
+            ..prior(&object)
         },
         properties: &properties,
         heard: None,
     };
     let resumed = cloud.provider.apply(&cloud.call("server"), request).await;
-    let made = done(resumed.expect("the server should resume"));
-    assert_eq!(status(&made).await, "ACTIVE");
-    cloud.delete("server", SERVER, &made).await;
+    let object = done(resumed.expect("the server should resume"));
+    assert_eq!(status(&object).await, "ACTIVE");
+    cloud.delete("server", SERVER, &object).await;
 }

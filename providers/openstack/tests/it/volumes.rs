@@ -19,15 +19,15 @@ async fn volume_type_by_name_or_id_is_equivalent() {
     let types = fake.inventory()["volume_types"].clone();
     let of_type = |reference: &Value| json!({ "size": 1, "volume_type": reference });
     let (first, other) = (&types[0], &types[1]);
-    let made = cloud.create("volume", VOLUME, &of_type(&first["id"])).await;
+    let object = cloud.create("volume", VOLUME, &of_type(&first["id"])).await;
     let by_name = of_type(&first["name"]);
-    let made = done(cloud.update("volume", VOLUME, &made, &by_name).await);
+    let object = done(cloud.update("volume", VOLUME, &object, &by_name).await);
     let by_id = of_type(&first["id"]);
-    let made = done(cloud.update("volume", VOLUME, &made, &by_id).await);
+    let object = done(cloud.update("volume", VOLUME, &object, &by_id).await);
 
     let request = ImportRequest {
         type_name: VOLUME,
-        physical_id: &made.physical_id,
+        physical_id: &object.physical_id,
         properties: &values(&by_id),
         private: &[],
     };
@@ -51,7 +51,7 @@ async fn attach_with_retry(
     let joined = json!({ "instance_uuid": server.physical_id, "volume_id": volume.physical_id });
     loop {
         match cloud.try_create(name, ATTACHMENT, &joined).await {
-            Ok(made) => return made,
+            Ok(object) => return object,
             Err(failure) => assert_eq!(failure.class, FailureClass::Transient, "{failure}"),
         }
     }
@@ -79,7 +79,7 @@ async fn multiattach_volume_attaches_to_several_servers() {
         attach_with_retry(&cloud, "at-second", &second, &volume),
         attach_with_retry(&cloud, "at-third", &third, &volume),
     );
-    let made = done(
+    let object = done(
         cloud
             .update(
                 "volume",
@@ -89,7 +89,9 @@ async fn multiattach_volume_attaches_to_several_servers() {
             )
             .await,
     );
-    let servers = made.attributes["attachments_list"].as_array().map(Vec::len);
+    let servers = object.attributes["attachments_list"]
+        .as_array()
+        .map(Vec::len);
     assert_eq!(servers, Some(3));
 
     cloud.delete("at-second", ATTACHMENT, &at_second).await;
@@ -97,6 +99,6 @@ async fn multiattach_volume_attaches_to_several_servers() {
     for (name, server) in [("first", first), ("second", second), ("third", third)] {
         cloud.delete(name, SERVER, &server).await;
     }
-    cloud.delete("volume", VOLUME, &made).await;
+    cloud.delete("volume", VOLUME, &object).await;
     cloud.delete("shared", TYPE, &shared).await;
 }

@@ -577,9 +577,9 @@ fn import<T: FsObject>(ctx: &CallContext, mut wanted: T) -> Result<ObjectState, 
         .set(&existing.handle, path, &ctx.instance_id)
         .map_err(|error| error_before_effect("cannot set the ownership tag on", path, &error))?;
     wanted.placement_mut().object = Some(existing.identity);
-    let mut made = to_object_state(&wanted);
+    let mut object = to_object_state(&wanted);
     wanted
-        .diff_content(&mut existing, &mut made)
+        .diff_content(&mut existing, &mut object)
         .map_err(|error| error_before_effect("cannot read", path, &error))?;
-    Ok(made)
+    Ok(object)
 }

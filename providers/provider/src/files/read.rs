@@ -111,9 +111,9 @@ fn compare<T: FsObject>(
     if *owner == TagOwner::Ours {
         record_identity(&mut wanted, &opened);
     }
-    let mut made = to_object_state(&wanted);
+    let mut object = to_object_state(&wanted);
     let content_difference = wanted
-        .diff_content(&mut opened, &mut made)
+        .diff_content(&mut opened, &mut object)
         .map_err(failed)?;
     let mut differences: Vec<_> = content_difference.into_iter().collect();
     let octal = |mode: u32| Value::from(format!("{mode:04o}"));
@@ -121,7 +121,7 @@ fn compare<T: FsObject>(
         // An untagged directory gets this far only if it is a mount point. The mode and tag that
         // were read then belong to the mounted file system, not to the managed directory, so skip
         // comparing them.
-        return Ok(Observed::present(made, differences));
+        return Ok(Observed::present(object, differences));
     }
     if opened.mode != wanted.placement().mode {
         let (desired, found) = (octal(wanted.placement().mode), octal(opened.mode));
@@ -136,7 +136,7 @@ fn compare<T: FsObject>(
             "none".into(),
         ));
     }
-    Ok(Observed::present(made, differences))
+    Ok(Observed::present(object, differences))
 }
 
 fn difference(path: PropertyPath, desired: Value, found: Value) -> PropertyDifference {

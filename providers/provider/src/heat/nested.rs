@@ -193,13 +193,13 @@ impl InternalProvider for NestedProvider {
                 ..
             } => (Some(prior), properties, received),
         };
-        let made = build_object(ctx, prior, properties)?;
+        let object = build_object(ctx, prior, properties)?;
         Ok(match remaining_pause(properties, prior, received)? {
             Some(pause) => Applied::Waits {
-                made,
+                made: object,
                 longest: Some(pause),
             },
-            None => Applied::Done(made),
+            None => Applied::Done(object),
         })
     }
 

@@ -34,13 +34,13 @@ async fn scripts_create_read_update_and_delete() {
         "delete": "rm $OBJECT",
         "environment": {"CONTENT": "hello", "OBJECT": object},
     }));
-    let made = expect_done(create(&provider, &call, COMMAND, &wanted).await);
+    let state = expect_done(create(&provider, &call, COMMAND, &wanted).await);
     assert_eq!(
-        (made.physical_id.as_str(), &made.attributes["size"]),
+        (state.physical_id.as_str(), &state.attributes["size"]),
         ("42", &json!(5))
     );
     assert_eq!(fs::read_to_string(&object).unwrap(), "hello\n");
-    let observed = expect_present(read(&provider, &call, COMMAND, &made).await);
+    let observed = expect_present(read(&provider, &call, COMMAND, &state).await);
     assert_eq!(
         (observed.as_aimed, &observed.made.attributes),
         (true, &values(json!({"id": 42, "size": 6})))
@@ -48,19 +48,19 @@ async fn scripts_create_read_update_and_delete() {
 
     let mut changed = wanted.clone();
     changed["environment"]["CONTENT"] = json!("bye");
-    let made = expect_done(update(&provider, &call, COMMAND, &made, &changed).await);
+    let state = expect_done(update(&provider, &call, COMMAND, &state, &changed).await);
     assert_eq!(
         fs::read_to_string(&object).unwrap(),
         "42 bye {\"id\":42,\"size\":5}\n"
     );
-    assert_eq!(made.attributes["size"], json!(5));
+    assert_eq!(state.attributes["size"], json!(5));
 
     assert_eq!(
-        delete(&provider, &call, COMMAND, &made).await.unwrap(),
+        delete(&provider, &call, COMMAND, &state).await.unwrap(),
         Applied::Deleted
     );
     assert_eq!(
-        read(&provider, &call, COMMAND, &made).await,
+        read(&provider, &call, COMMAND, &state).await,
         Observed::absent()
     );
 }
@@ -71,13 +71,16 @@ async fn environment_identifies_instance_and_action() {
     let script = "printf '{\"id\": \"%s|%s|%s|%s\"}' $ANNEAL_INSTANCE_ID $ANNEAL_IDEMPOTENCY_KEY \
                   $ANNEAL_FENCING_TOKEN $ANNEAL_ACTION";
     let wanted = values(json!({"create": script, "working_directory": host.path("")}));
-    let made = expect_done(create(&provider, &host.call("1", 77), COMMAND, &wanted).await);
-    assert_eq!(made.physical_id, "cluster-1|cluster-1-create-1|77|create");
+    let created = expect_done(create(&provider, &host.call("1", 77), COMMAND, &wanted).await);
+    assert_eq!(
+        created.physical_id,
+        "cluster-1|cluster-1-create-1|77|create"
+    );
     // Without JSON output, the resource has no attributes and uses the idempotency key as its id.
     let quiet = values(json!({"create": ["pwd"]}));
-    let made = expect_done(create(&provider, &host.call("2", 78), COMMAND, &quiet).await);
+    let created = expect_done(create(&provider, &host.call("2", 78), COMMAND, &quiet).await);
     assert_eq!(
-        (made.physical_id.as_str(), made.attributes.len()),
+        (created.physical_id.as_str(), created.attributes.len()),
         ("cluster-2-create-1", 0)
     );
 }
@@ -86,7 +89,7 @@ async fn environment_identifies_instance_and_action() {
 async fn without_update_script_only_read_and_delete_change_in_place() {
     let (host, provider) = (Host::new(), provider());
     let call = host.call("1", 1);
-    let made = expect_done(
+    let object = expect_done(
         create(
             &provider,
             &call,
@@ -98,7 +101,7 @@ async fn without_update_script_only_read_and_delete_change_in_place() {
     let plan = async |properties| {
         let request = PlanRequest {
             type_name: COMMAND,
-            prior: Some(prior(&made)),
+            prior: Some(prior(&object)),
             properties,
             unknown: &[],
             config: &serde_json::Value::Null,
@@ -107,7 +110,7 @@ async fn without_update_script_only_read_and_delete_change_in_place() {
     };
     let other = values(json!({"create": "echo", "delete": "false"}));
     assert!(matches!(plan(&other).await, PlannedAction::Replace { .. }));
-    let applied = update(&provider, &call, COMMAND, &made, &other)
+    let applied = update(&provider, &call, COMMAND, &object, &other)
         .await
         .unwrap();
     assert!(
@@ -116,9 +119,9 @@ async fn without_update_script_only_read_and_delete_change_in_place() {
 
     let fixed = values(json!({"create": "true", "delete": "true"}));
     assert!(matches!(plan(&fixed).await, PlannedAction::Update { .. }));
-    let made = expect_done(update(&provider, &call, COMMAND, &made, &fixed).await);
+    let object = expect_done(update(&provider, &call, COMMAND, &object, &fixed).await);
     assert_eq!(
-        delete(&provider, &call, COMMAND, &made).await.unwrap(),
+        delete(&provider, &call, COMMAND, &object).await.unwrap(),
         Applied::Deleted
     );
 }
@@ -239,16 +242,16 @@ async fn interrupted_create_is_accepted_or_updated_if_present() {
     );
     let observed = expect_present(probe(&provider, &call, COMMAND, aim(&updatable)).await);
     assert!(!observed.as_aimed);
-    let made = expect_done(update(&provider, &call, COMMAND, &observed.made, &updatable).await);
+    let state = expect_done(update(&provider, &call, COMMAND, &observed.made, &updatable).await);
     assert_eq!(fs::read_to_string(&object).unwrap(), "again\n");
-    assert!(expect_present(read(&provider, &call, COMMAND, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, COMMAND, &state).await).as_aimed);
 
     // Exit code 2 from the `read` script means neither "exists" nor "absent", so the probe must
     // fail.
     let broken = values(json!({"create": "true", "read": "exit 2"}));
     let request = ReadRequest {
         type_name: COMMAND,
-        prior: prior(&made),
+        prior: prior(&state),
         aim: Some(aim(&broken)),
     };
     let failure = provider.look(&call.ctx, request).await.unwrap_err();
@@ -285,8 +288,8 @@ async fn invalid_utf8_output_is_decoded_lossily() {
     let (host, provider) = (Host::new(), provider());
     let script = "printf 'caf\\351\\n{\"id\": 7}\\n'; printf 'r\\351sum\\351' >&2; exit $CODE";
     let wanted = |code: &str| values(json!({"create": script, "environment": {"CODE": code}}));
-    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted("0")).await);
-    assert_eq!(made.physical_id, "7");
+    let created = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted("0")).await);
+    assert_eq!(created.physical_id, "7");
     let failure = create(&provider, &host.call("2", 1), COMMAND, &wanted("1"))
         .await
         .unwrap_err();
@@ -339,7 +342,7 @@ async fn command_output_is_kept_until_deletion() {
 
     let wanted =
         values(json!({"create": "head -c 3000000 /dev/zero | tr '\\0' x; echo; echo made"}));
-    let made = expect_done(create(&provider, &call, COMMAND, &wanted).await);
+    let created = expect_done(create(&provider, &call, COMMAND, &wanted).await);
     let text = log_tail(&provider, &call, 1_000).await.unwrap();
     assert!(text.starts_with("made\n---"), "{text}");
     let kept: u64 = std::fs::read_dir(host.path("host/output"))
@@ -348,7 +351,7 @@ async fn command_output_is_kept_until_deletion() {
         .sum();
     assert!(kept < 2_000_000, "{kept}");
     assert_eq!(
-        delete(&provider, &call, COMMAND, &made).await.unwrap(),
+        delete(&provider, &call, COMMAND, &created).await.unwrap(),
         Applied::Deleted
     );
     assert_eq!(log_tail(&provider, &call, 1_000).await, None);

@@ -162,11 +162,11 @@ async fn leftover_is_owned_only_if_read_reported_absent_before() {
 async fn delete_tainted(
     provider: &CommandProvider,
     call: &Call,
-    made: &ObjectState,
+    object: &ObjectState,
 ) -> Result<Applied, Failure> {
     let request = ApplyRequest::Delete {
         type_name: COMMAND,
-        prior: prior(made),
+        prior: prior(object),
         half_made: true,
     };
     provider.apply(&call.ctx, request).await
@@ -258,10 +258,10 @@ async fn adoption_is_opt_in_and_keeps_object_on_failure() {
     assert!(is_untouched(&path) && fs::exists(format!("{path}/seen")).unwrap());
 
     let good = directory(&path, json!({"adopt": true}));
-    let made = expect_done(create(&provider, &host.call("1", 2), COMMAND, &good).await);
+    let created = expect_done(create(&provider, &host.call("1", 2), COMMAND, &good).await);
     assert!(is_untouched(&path));
     assert_eq!(
-        delete(&provider, &host.call("1", 3), COMMAND, &made).await,
+        delete(&provider, &host.call("1", 3), COMMAND, &created).await,
         Ok(Applied::Deleted)
     );
     assert!(!fs::exists(&path).unwrap());
@@ -275,9 +275,9 @@ async fn undeleted_object_is_reused_only_by_successor() {
         let create = format!("echo {size} > {path}");
         values(json!({"create": create, "read": format!("test -f {path}")}))
     };
-    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted(1)).await);
+    let created = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted(1)).await);
     assert_eq!(
-        delete(&provider, &host.call("1", 2), COMMAND, &made).await,
+        delete(&provider, &host.call("1", 2), COMMAND, &created).await,
         Ok(Applied::Deleted)
     );
     let mut other = host.call("2", 3);
@@ -293,18 +293,18 @@ async fn undeleted_object_is_reused_only_by_successor() {
 async fn successor_conflict_reports_predecessor_id() {
     let (host, provider) = (Host::new(), provider());
     let wanted = directory(&host.path("made"), json!({}));
-    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
+    let created = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
     let successor = host.call("2", 2);
     let applied = create(&provider, &successor, COMMAND, &wanted).await;
     // The old instance's directory is in the way. The `Conflict` result must report that
     // directory's physical id, so that the state machine can find the old instance and delete it
     // first.
     assert!(
-        matches!(&applied, Ok(Applied::Conflict { physical_id, .. }) if *physical_id == made.physical_id),
+        matches!(&applied, Ok(Applied::Conflict { physical_id, .. }) if *physical_id == created.physical_id),
         "{applied:?}"
     );
     assert_eq!(
-        delete(&provider, &host.call("1", 3), COMMAND, &made).await,
+        delete(&provider, &host.call("1", 3), COMMAND, &created).await,
         Ok(Applied::Deleted)
     );
     expect_done(create(&provider, &successor, COMMAND, &wanted).await);
@@ -362,10 +362,10 @@ async fn failed_delete_of_missing_object_reports_gone() {
     let (host, provider) = (Host::new(), provider());
     let path = host.path("made");
     let wanted = directory(&path, json!({}));
-    let made = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
+    let created = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
     fs::remove_dir(&path).unwrap();
     assert_eq!(
-        delete(&provider, &host.call("1", 2), COMMAND, &made).await,
+        delete(&provider, &host.call("1", 2), COMMAND, &created).await,
         Ok(Applied::Gone)
     );
 }

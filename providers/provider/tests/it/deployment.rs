@@ -15,7 +15,7 @@ const GROUP: &str = "OS::Heat::SoftwareDeploymentGroup";
 
 fn expect_waiting(applied: Result<Applied, Failure>) -> ObjectState {
     match applied {
-        Ok(Applied::Waits { made, .. }) => made,
+        Ok(Applied::Waits { made: object, .. }) => object,
         other => panic!("{other:?}"),
     }
 }
@@ -29,7 +29,7 @@ fn input(deployment: &Value, name: &str) -> Value {
 async fn deliver_signals(
     (provider, call): (&DeploymentProvider, &Call),
     (type_name, properties): (&str, &Values),
-    made: &ObjectState,
+    object: &ObjectState,
     signals: &[(&str, u64, Value)],
 ) -> Result<Applied, Failure> {
     let signals: Vec<Signal> = signals
@@ -42,7 +42,7 @@ async fn deliver_signals(
         .collect();
     let request = ApplyRequest::Update {
         type_name,
-        prior: prior(made),
+        prior: prior(object),
         properties,
         heard: Some(ReceivedSignals {
             signals: &signals,
@@ -70,8 +70,8 @@ async fn agent_receives_config_and_signal_sets_attributes() {
         )
     };
     let ann = wanted("ann");
-    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &ann).await);
-    let deployment = &made.attributes["deployments"]["s-1"];
+    let created = expect_waiting(create(&provider, &call, DEPLOYMENT, &ann).await);
+    let deployment = &created.attributes["deployments"]["s-1"];
     assert_eq!(
         (&deployment["group"], &deployment["config"]),
         (&json!("script"), &json!("echo $who"))
@@ -89,11 +89,12 @@ async fn agent_receives_config_and_signal_sets_attributes() {
 
     let target = (&provider, &call);
     let early = [("1", 9, json!({"deploy_status_code": 0}))];
-    let still = expect_waiting(deliver_signals(target, (DEPLOYMENT, &ann), &made, &early).await);
-    assert_eq!(still.attributes, made.attributes);
+    let still = expect_waiting(deliver_signals(target, (DEPLOYMENT, &ann), &created, &early).await);
+    assert_eq!(still.attributes, created.attributes);
     let good = json!({"deploy_stdout": "hi ann\n", "deploy_status_code": 0, "greeting": "hi"});
-    let ready =
-        expect_done(deliver_signals(target, (DEPLOYMENT, &ann), &made, &[("1", 11, good)]).await);
+    let ready = expect_done(
+        deliver_signals(target, (DEPLOYMENT, &ann), &created, &[("1", 11, good)]).await,
+    );
     assert_eq!(ready.attributes["deploy_stdout"], "hi ann\n");
     assert_eq!(ready.attributes["greeting"], "hi");
 
@@ -112,7 +113,7 @@ async fn agent_receives_config_and_signal_sets_attributes() {
         ),
     ] {
         let failed =
-            deliver_signals(target, (DEPLOYMENT, &ann), &made, &[("1", 11, payload)]).await;
+            deliver_signals(target, (DEPLOYMENT, &ann), &created, &[("1", 11, payload)]).await;
         let failed = failed.unwrap_err();
         assert!(failed.message.contains(wanted), "{failed}");
     }
@@ -139,8 +140,8 @@ async fn no_signal_completes_immediately_and_substitutes_structured_inputs() {
         "input_values": {"port": 80},
         "signal_transport": "NO_SIGNAL",
     }));
-    let made = expect_done(create(&provider, &call, STRUCTURED, &wanted).await);
-    let deployment = &made.attributes["deployments"]["s-1"];
+    let created = expect_done(create(&provider, &call, STRUCTURED, &wanted).await);
+    let deployment = &created.attributes["deployments"]["s-1"];
     assert_eq!(deployment["config"], json!({"port": 80, "all": [null]}));
     wanted.insert("input_values_validate".to_owned(), "STRICT".into());
     let strict = create(&provider, &call, STRUCTURED, &wanted)
@@ -165,8 +166,8 @@ async fn client_inputs_are_kept_except_signal_transport() {
             {"name": "deploy_signal_transport", "value": "NO_SIGNAL"},
         ]}}),
     );
-    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted).await);
-    let deployment = &made.attributes["deployments"]["s-1"];
+    let created = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted).await);
+    let deployment = &created.attributes["deployments"]["s-1"];
     assert_eq!(input(deployment, "who"), "ann");
     assert_eq!(input(deployment, "deploy_action"), "RESIZE");
     assert_eq!(input(deployment, "deploy_signal_transport"), "CFN_SIGNAL");
@@ -178,7 +179,13 @@ async fn client_inputs_are_kept_except_signal_transport() {
         ("2", 12, json!({"deploy_stdout": "hi"})),
     ];
     let ready = expect_done(
-        deliver_signals((&provider, &call), (DEPLOYMENT, &wanted), &made, &signals).await,
+        deliver_signals(
+            (&provider, &call),
+            (DEPLOYMENT, &wanted),
+            &created,
+            &signals,
+        )
+        .await,
     );
     assert_eq!(ready.attributes["deploy_stdout"], "hi");
 }
@@ -188,14 +195,17 @@ async fn group_waits_for_every_server() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let wanted = values(json!({"config": "true", "servers": {"a": "s-1", "b": "s-2"}}));
-    let made = expect_waiting(create(&provider, &call, GROUP, &wanted).await);
-    let url = input(&made.attributes["deployments"]["s-2"], "deploy_signal_id");
+    let created = expect_waiting(create(&provider, &call, GROUP, &wanted).await);
+    let url = input(
+        &created.attributes["deployments"]["s-2"],
+        "deploy_signal_id",
+    );
     assert!(url.as_str().unwrap().ends_with(".b"), "{url}");
     let (target, group) = ((&provider, &call), (GROUP, &wanted));
     let one = ("a", 11, json!({"deploy_stdout": "one"}));
-    expect_waiting(deliver_signals(target, group, &made, std::slice::from_ref(&one)).await);
+    expect_waiting(deliver_signals(target, group, &created, std::slice::from_ref(&one)).await);
     let both = [one, ("b", 12, json!({"deploy_stdout": "two"}))];
-    let ready = expect_done(deliver_signals(target, group, &made, &both).await);
+    let ready = expect_done(deliver_signals(target, group, &created, &both).await);
     assert_eq!(
         ready.attributes["deploy_stdouts"],
         json!({"a": "one", "b": "two"})
@@ -208,19 +218,20 @@ async fn changing_a_group_server_does_not_redeploy_the_rest() {
     let call = host.call("7", 10);
     let group = |servers: Value| values(json!({"config": "true", "servers": servers}));
     let two = group(json!({"a": "s-1", "b": "s-2"}));
-    let made = expect_waiting(create(&provider, &call, GROUP, &two).await);
+    let created = expect_waiting(create(&provider, &call, GROUP, &two).await);
     let good = |id: &'static str, number: u64| (id, number, json!({"deploy_stdout": id}));
     let both = [good("a", 11), good("b", 12)];
-    let ready = expect_done(deliver_signals((&provider, &call), (GROUP, &two), &made, &both).await);
+    let ready =
+        expect_done(deliver_signals((&provider, &call), (GROUP, &two), &created, &both).await);
 
     let later = host.call("7", 20);
     let three = group(json!({"a": "s-1", "b": "s-3", "c/d?": "s-4"}));
     let grown = expect_waiting(update(&provider, &later, GROUP, &ready, &three).await);
     let deployment =
-        |made: &ObjectState, server: &str| made.attributes["deployments"][server].clone();
+        |created: &ObjectState, server: &str| created.attributes["deployments"][server].clone();
     assert_eq!(
         deployment(&grown, "s-1"),
-        deployment(&made, "s-1"),
+        deployment(&created, "s-1"),
         "the unchanged server should keep its deployment"
     );
     assert_eq!(input(&deployment(&grown, "s-4"), "deploy_action"), "CREATE");
@@ -258,30 +269,30 @@ async fn create_only_deployment_keeps_outputs_and_reruns_only_after_failure() {
         }))
     };
     let (ann, bob) = (wanted("ann"), wanted("bob"));
-    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &ann).await);
+    let created = expect_waiting(create(&provider, &call, DEPLOYMENT, &ann).await);
     let good = [("1", 11, json!({"deploy_stdout": "hi"}))];
     let ready =
-        expect_done(deliver_signals((&provider, &call), (DEPLOYMENT, &ann), &made, &good).await);
+        expect_done(deliver_signals((&provider, &call), (DEPLOYMENT, &ann), &created, &good).await);
     let later = host.call("7", 20);
     let ready = expect_done(update(&provider, &later, DEPLOYMENT, &ready, &bob).await);
     assert_eq!(
         ready.attributes["deployments"],
-        made.attributes["deployments"]
+        created.attributes["deployments"]
     );
     assert_eq!(ready.attributes["deploy_stdout"], "hi");
 
     // Retrying a failed deployment starts a new deployment.
-    let again = expect_waiting(update(&provider, &later, DEPLOYMENT, &made, &bob).await);
+    let again = expect_waiting(update(&provider, &later, DEPLOYMENT, &created, &bob).await);
     let deployment = &again.attributes["deployments"]["s-1"];
     assert_ne!(
         deployment["id"],
-        made.attributes["deployments"]["s-1"]["id"]
+        created.attributes["deployments"]["s-1"]["id"]
     );
     assert_eq!(input(deployment, "who"), "bob");
 }
 
-fn action(made: &ObjectState) -> Value {
-    input(&made.attributes["deployments"]["s-1"], "deploy_action")
+fn action(object: &ObjectState) -> Value {
+    input(&object.attributes["deployments"]["s-1"], "deploy_action")
 }
 
 #[tokio::test]
@@ -291,8 +302,8 @@ async fn component_runs_for_the_actions_of_its_configs() {
     let config = json!({"group": "component", "config": {"configs": configs}});
     let mut wanted = values(json!({"config": config, "server": "s-1", "actions": ["RESUME"]}));
     let call = host.call("7", 10);
-    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted).await);
-    let published = &made.attributes["deployments"]["s-1"]["config"]["configs"];
+    let object = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted).await);
+    let published = &object.attributes["deployments"]["s-1"]["config"]["configs"];
     assert_eq!(published[0]["actions"], json!(["CREATE", "UPDATE"]));
 
     // Suspend the deployment while its create still waits for a signal from the server. Two signals
@@ -304,17 +315,17 @@ async fn component_runs_for_the_actions_of_its_configs() {
         vec![("1", 11, json!({"deploy_stdout": "hi"}))],
     );
     let (target, declared) = ((&provider, &call), (DEPLOYMENT, &wanted));
-    let made = expect_waiting(deliver_signals(target, declared, &made, &signals).await);
-    assert_eq!(action(&made), "SUSPEND");
-    expect_waiting(deliver_signals(target, declared, &made, &signals).await);
+    let object = expect_waiting(deliver_signals(target, declared, &object, &signals).await);
+    assert_eq!(action(&object), "SUSPEND");
+    expect_waiting(deliver_signals(target, declared, &object, &signals).await);
     signals.push(("2", 21, json!({"deploy_stdout": "bye"})));
-    let made = expect_done(deliver_signals(target, declared, &made, &signals).await);
-    assert_eq!(made.attributes["deploy_stdout"], "hi");
+    let object = expect_done(deliver_signals(target, declared, &object, &signals).await);
+    assert_eq!(object.attributes["deploy_stdout"], "hi");
 
     wanted.remove("suspended");
-    let made = expect_done(update(&provider, &call, DEPLOYMENT, &made, &wanted).await);
-    let made = expect_waiting(delete(&provider, &call, DEPLOYMENT, &made).await);
-    assert_eq!(action(&made), "DELETE");
+    let object = expect_done(update(&provider, &call, DEPLOYMENT, &object, &wanted).await);
+    let object = expect_waiting(delete(&provider, &call, DEPLOYMENT, &object).await);
+    assert_eq!(action(&object), "DELETE");
 }
 
 #[tokio::test]
@@ -322,14 +333,14 @@ async fn group_delete_waits_only_for_servers_that_exist() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let call = host.call("7", 10);
     let wanted = values(json!({"servers": {"a": "s-1", "b": "s-2"}, "actions": ["DELETE"]}));
-    let made = expect_done(create(&provider, &call, GROUP, &wanted).await);
-    let made = expect_waiting(delete(&provider, &call, GROUP, &made).await);
+    let object = expect_done(create(&provider, &call, GROUP, &wanted).await);
+    let object = expect_waiting(delete(&provider, &call, GROUP, &object).await);
     let signals = [Signal {
         id: "a".to_owned(),
         number: 11,
         said: json!({}),
     }];
-    let mut request = ContinueDeleteRequest::new(GROUP, prior(&made), &signals);
+    let mut request = ContinueDeleteRequest::new(GROUP, prior(&object), &signals);
     expect_waiting(provider.continue_delete(&call.ctx, request).await);
     let missing = ["s-2".to_owned()];
     request.missing_servers = &missing;
@@ -346,9 +357,9 @@ async fn only_an_input_with_replace_on_change_replaces_the_deployment() {
         let given = json!({"disk": disk, "port": port});
         values(json!({"config": {"inputs": inputs}, "server": "s-1", "input_values": given}))
     };
-    let made = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted("a", 1)).await);
-    expect_waiting(update(&provider, &call, DEPLOYMENT, &made, &wanted("a", 2)).await);
-    let replaced = update(&provider, &call, DEPLOYMENT, &made, &wanted("b", 1)).await;
+    let created = expect_waiting(create(&provider, &call, DEPLOYMENT, &wanted("a", 1)).await);
+    expect_waiting(update(&provider, &call, DEPLOYMENT, &created, &wanted("a", 2)).await);
+    let replaced = update(&provider, &call, DEPLOYMENT, &created, &wanted("b", 1)).await;
     assert!(matches!(replaced, Ok(Applied::NeedsReplace { .. })));
 }
 
@@ -371,8 +382,8 @@ async fn deployment_stored_by_an_earlier_release_does_not_run_again() {
     wanted.insert("suspended".to_owned(), true.into());
     let full = json!({"config": "true", "group": "script"});
     wanted.insert("config".to_owned(), full);
-    let made = expect_done(update(&provider, &call, DEPLOYMENT, &stored, &wanted).await);
-    assert_eq!(made.attributes["deployments"]["s-1"], config);
+    let object = expect_done(update(&provider, &call, DEPLOYMENT, &stored, &wanted).await);
+    assert_eq!(object.attributes["deployments"]["s-1"], config);
     let deleted = delete(&provider, &call, DEPLOYMENT, &stored).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
 }
@@ -392,8 +403,8 @@ async fn structured_config_can_refer_to_standard_and_unset_inputs() {
         "server": "s-1",
         "input_values_validate": "STRICT",
     }));
-    let made = expect_waiting(create(&provider, &host.call("7", 10), STRUCTURED, &wanted).await);
-    let deployment = &made.attributes["deployments"]["s-1"];
+    let created = expect_waiting(create(&provider, &host.call("7", 10), STRUCTURED, &wanted).await);
+    let deployment = &created.attributes["deployments"]["s-1"];
     let url = input(deployment, "deploy_signal_id");
     assert_eq!(
         deployment["config"]["all"],
@@ -405,8 +416,8 @@ async fn structured_config_can_refer_to_standard_and_unset_inputs() {
 async fn empty_name_is_replaced_with_a_generated_name() {
     let (host, provider) = (Host::new(), DeploymentProvider::default());
     let wanted = values(json!({"config": "true", "server": "s-1", "name": ""}));
-    let made = expect_waiting(create(&provider, &host.call("7", 10), DEPLOYMENT, &wanted).await);
-    assert_ne!(made.attributes["deployments"]["s-1"]["name"], "");
+    let created = expect_waiting(create(&provider, &host.call("7", 10), DEPLOYMENT, &wanted).await);
+    assert_ne!(created.attributes["deployments"]["s-1"]["name"], "");
 }
 
 #[tokio::test]
@@ -423,17 +434,17 @@ async fn default_of_a_string_input_is_a_string_and_replaces_no_earlier_deploymen
         "server": "s-1",
         "signal_transport": "NO_SIGNAL",
     }));
-    let mut made = expect_done(create(&provider, &call, DEPLOYMENT, &wanted).await);
-    let deployment = &made.attributes["deployments"]["s-1"];
+    let mut created = expect_done(create(&provider, &call, DEPLOYMENT, &wanted).await);
+    let deployment = &created.attributes["deployments"]["s-1"];
     let published = ["port", "debug", "workers"].map(|name| input(deployment, name));
     assert_eq!(json!(published), json!(["8080", "True", 2]));
 
     // Simulate private data from an earlier release, which stored the port as a number instead of a
     // string. The difference must not start a new deployment.
-    let mut stored: Value = serde_json::from_slice(&made.private).unwrap();
+    let mut stored: Value = serde_json::from_slice(&created.private).unwrap();
     let port = stored.pointer_mut("/to_do//inputs/0/value");
     *port.expect("the published value") = 8080.into();
-    made.private = stored.to_string().into();
+    created.private = stored.to_string().into();
     let target = (&provider, &call);
-    expect_done(deliver_signals(target, (DEPLOYMENT, &wanted), &made, &[]).await);
+    expect_done(deliver_signals(target, (DEPLOYMENT, &wanted), &created, &[]).await);
 }

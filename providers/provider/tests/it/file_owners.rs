@@ -44,11 +44,11 @@ async fn content_update_preserves_changed_owner() {
     let (host, files) = (Host::new(), FileProvider::default());
     let path = host.path("key");
     let wanted = |content: &str| values(json!({"path": path, "content": content, "mode": "0600"}));
-    let mut made = expect_done(create(&files, &host.call("1", 1), FILE, &wanted("0")).await);
+    let mut object = expect_done(create(&files, &host.call("1", 1), FILE, &wanted("0")).await);
     chown(&path, Some(APP), Some(APP)).unwrap();
     for token in 2..4 {
         let next = wanted(&token.to_string());
-        made = expect_done(update(&files, &host.call("1", token), FILE, &made, &next).await);
+        object = expect_done(update(&files, &host.call("1", token), FILE, &object, &next).await);
         assert_eq!(fs::read_to_string(&path).unwrap(), token.to_string());
         assert_eq!(uid_and_gid(&path), (APP, APP));
     }
@@ -62,7 +62,7 @@ async fn content_update_preserves_changed_owner() {
     let _ = setxattr(&*bait, mark, b"cluster-1", XattrFlags::empty());
     fs::rename(&bait, &path).unwrap();
     let secret = wanted("secret");
-    expect_done(update(&files, &host.call("1", 5), FILE, &made, &secret).await);
+    expect_done(update(&files, &host.call("1", 5), FILE, &object, &secret).await);
     assert_eq!(fs::read_to_string(&path).unwrap(), "secret");
     assert_eq!(uid_and_gid(&path).0, 0);
 }
@@ -83,8 +83,8 @@ async fn imported_file_keeps_its_owner() {
         properties: &wanted,
         private: &[],
     };
-    let made = files.import(&host.call("1", 1).ctx, request).await.unwrap();
-    expect_done(update(&files, &host.call("1", 2), FILE, &made, &wanted).await);
+    let imported = files.import(&host.call("1", 1).ctx, request).await.unwrap();
+    expect_done(update(&files, &host.call("1", 2), FILE, &imported, &wanted).await);
     assert_eq!(fs::read_to_string(&path).unwrap(), "new");
     assert_eq!(uid_and_gid(&path), (APP, APP));
 }
@@ -105,21 +105,21 @@ async fn declared_owner_and_group_are_set_and_repaired() {
             values(json!({"path": path, "mode": "0750", "owner": owner, "group": group}))
         };
         let to_app = wanted(APP.into(), "root".into());
-        let made = expect_done(create(provider, &call, type_name, &to_app).await);
+        let object = expect_done(create(provider, &call, type_name, &to_app).await);
         assert_eq!(uid_and_gid(&path), (APP, 0), "{type_name}");
-        assert!(expect_present(read(provider, &call, type_name, &made).await).as_aimed);
+        assert!(expect_present(read(provider, &call, type_name, &object).await).as_aimed);
 
         chown(&path, Some(0), Some(OTHER_USER)).unwrap();
-        let seen = expect_present(read(provider, &call, type_name, &made).await);
+        let seen = expect_present(read(provider, &call, type_name, &object).await);
         let differ = ["owner: \"12345\" is \"0\"", "group: \"root\" is \"23456\""];
         assert_eq!(format_differences(&seen), differ, "{type_name}");
-        let made = expect_done(update(provider, &call, type_name, &made, &to_app).await);
+        let object = expect_done(update(provider, &call, type_name, &object, &to_app).await);
         assert_eq!(uid_and_gid(&path), (APP, 0), "{type_name}");
 
         let to_root = wanted("root".into(), "root".into());
         let request = PlanRequest {
             type_name,
-            prior: Some(prior(&made)),
+            prior: Some(prior(&object)),
             properties: &to_root,
             unknown: &[],
             config: &serde_json::Value::Null,
@@ -129,7 +129,7 @@ async fn declared_owner_and_group_are_set_and_repaired() {
             matches!(&planned, PlannedAction::Update { changed } if changed[0].to_string() == "owner"),
             "{planned:?}"
         );
-        expect_done(update(provider, &call, type_name, &made, &to_root).await);
+        expect_done(update(provider, &call, type_name, &object, &to_root).await);
         assert_eq!(uid_and_gid(&path), (0, 0), "{type_name}");
         assert_eq!(fs::metadata(&path).unwrap().mode() & 0o7777, 0o750);
     }

@@ -18,12 +18,12 @@ use serde_json::json;
 async fn read_with_properties(
     files: &FileProvider,
     call: &Call,
-    made: &ObjectState,
+    object: &ObjectState,
     properties: &Values,
 ) -> Observed {
     let prior = Prior {
         properties: Some(properties),
-        ..prior(made)
+        ..prior(object)
     };
     let request = ReadRequest {
         type_name: FILE,
@@ -41,7 +41,7 @@ async fn file_is_created_updated_and_deleted() {
     let (host, files) = (Host::new(), FileProvider::default());
     let call = host.call("1", 10);
     let path = host.path("motd");
-    let made = expect_done(
+    let object = expect_done(
         create(
             &files,
             &call,
@@ -55,17 +55,17 @@ async fn file_is_created_updated_and_deleted() {
         fs::metadata(&path).unwrap().permissions().mode() & 0o7777,
         0o600
     );
-    assert_eq!(made.physical_id, path);
-    assert_eq!(made.attributes["path"], json!(path));
+    assert_eq!(object.physical_id, path);
+    assert_eq!(object.attributes["path"], json!(path));
     let digest = "sha256:2cf24dba5fb0a30e26e83b2ac5b9e29e1b161e5c1fa7425e73043362938b9824";
-    assert_eq!(made.attributes["digest"], json!(digest));
+    assert_eq!(object.attributes["digest"], json!(digest));
 
-    let made = expect_done(
+    let object = expect_done(
         update(
             &files,
             &call,
             FILE,
-            &made,
+            &object,
             &values(json!({"path": path, "content": "bye"})),
         )
         .await,
@@ -77,11 +77,11 @@ async fn file_is_created_updated_and_deleted() {
     );
 
     assert_eq!(
-        delete(&files, &call, FILE, &made).await.unwrap(),
+        delete(&files, &call, FILE, &object).await.unwrap(),
         Applied::Deleted
     );
     assert_eq!(
-        delete(&files, &call, FILE, &made).await.unwrap(),
+        delete(&files, &call, FILE, &object).await.unwrap(),
         Applied::Gone
     );
     let (left, none) = (host.entries(), Vec::<String>::new());
@@ -111,7 +111,7 @@ async fn foreign_file_conflicts_and_is_left_unchanged() {
 
     let mut wanted = wanted;
     wanted.insert("overwrite".to_owned(), json!(true));
-    let made = expect_done(create(&files, &host.call("1", 2), FILE, &wanted).await);
+    let created = expect_done(create(&files, &host.call("1", 2), FILE, &wanted).await);
     assert_eq!(fs::read_to_string(&path).unwrap(), "ours");
 
     // Another instance can neither adopt nor delete the file.
@@ -123,7 +123,7 @@ async fn foreign_file_conflicts_and_is_left_unchanged() {
         Applied::Conflict { .. }
     ));
     assert_eq!(
-        delete(&files, &host.call("2", 3), FILE, &made)
+        delete(&files, &host.call("2", 3), FILE, &created)
             .await
             .unwrap(),
         Applied::Gone
@@ -166,14 +166,14 @@ async fn manual_edit_is_reported_per_property_and_repaired() {
     let (host, files) = (Host::new(), FileProvider::default());
     let (call, path) = (host.call("1", 1), host.path("page"));
     let wanted = values(json!({"path": path, "content": "right", "mode": "0640"}));
-    let made = expect_done(create(&files, &call, FILE, &wanted).await);
-    assert!(expect_present(read(&files, &call, FILE, &made).await).as_aimed);
+    let object = expect_done(create(&files, &call, FILE, &wanted).await);
+    assert!(expect_present(read(&files, &call, FILE, &object).await).as_aimed);
 
     // Simulate an editor that renames a new file into place, which also drops the ownership tag.
     fs::write(host.path("page.new"), "wrong").unwrap();
     fs::set_permissions(host.path("page.new"), fs::Permissions::from_mode(0o666)).unwrap();
     fs::rename(host.path("page.new"), &path).unwrap();
-    let observed = expect_present(read(&files, &call, FILE, &made).await);
+    let observed = expect_present(read(&files, &call, FILE, &object).await);
     let diff = format_differences(&observed).join("\n");
     assert!(
         diff.contains("content: \"sha256:") && !diff.contains("wrong"),
@@ -181,10 +181,10 @@ async fn manual_edit_is_reported_per_property_and_repaired() {
     );
     assert!(diff.contains("mode: \"0640\" is \"0666\""), "{diff}");
     assert!(diff.contains("mark: \"cluster-1\" is \"none\""), "{diff}");
-    assert_eq!(observed.made.private, made.private);
+    assert_eq!(observed.made.private, object.private);
     // Given the last applied properties, the diff shows the expected and the actual text instead of
     // digests. Redaction is the caller's responsibility.
-    let observed = expect_present(read_with_properties(&files, &call, &made, &wanted).await);
+    let observed = expect_present(read_with_properties(&files, &call, &object, &wanted).await);
     assert_eq!(
         format_differences(&observed)[0],
         "content: \"right\" is \"wrong\""
@@ -192,17 +192,17 @@ async fn manual_edit_is_reported_per_property_and_repaired() {
 
     // A file without our ownership tag is not deleted.
     assert_eq!(
-        delete(&files, &call, FILE, &made).await.unwrap(),
+        delete(&files, &call, FILE, &object).await.unwrap(),
         Applied::Gone
     );
-    let made = expect_done(update(&files, &call, FILE, &made, &wanted).await);
-    assert!(expect_present(read(&files, &call, FILE, &made).await).as_aimed);
+    let object = expect_done(update(&files, &call, FILE, &object, &wanted).await);
+    assert!(expect_present(read(&files, &call, FILE, &object).await).as_aimed);
     assert_eq!(fs::read_to_string(&path).unwrap(), "right");
 
     fs::remove_file(&path).unwrap();
-    assert_eq!(read(&files, &call, FILE, &made).await, Observed::absent());
+    assert_eq!(read(&files, &call, FILE, &object).await, Observed::absent());
     assert_eq!(
-        update(&files, &call, FILE, &made, &wanted).await.unwrap(),
+        update(&files, &call, FILE, &object, &wanted).await.unwrap(),
         Applied::Gone
     );
 }
@@ -211,7 +211,7 @@ async fn manual_edit_is_reported_per_property_and_repaired() {
 async fn path_change_requires_replacement() {
     let (host, files) = (Host::new(), FileProvider::default());
     let call = host.call("1", 1);
-    let made = expect_done(
+    let created = expect_done(
         create(
             &files,
             &call,
@@ -221,7 +221,7 @@ async fn path_change_requires_replacement() {
         .await,
     );
     let moved = values(json!({"path": host.path("b"), "content": "x"}));
-    let applied = update(&files, &call, FILE, &made, &moved).await.unwrap();
+    let applied = update(&files, &call, FILE, &created, &moved).await.unwrap();
     assert!(
         matches!(&applied, Applied::NeedsReplace { because } if because[0].to_string() == "path"),
         "{applied:?}"
@@ -231,7 +231,7 @@ async fn path_change_requires_replacement() {
     let plan = async |properties| {
         let request = PlanRequest {
             type_name: FILE,
-            prior: Some(prior(&made)),
+            prior: Some(prior(&created)),
             properties,
             unknown: &[],
             config: &serde_json::Value::Null,
@@ -311,17 +311,17 @@ async fn non_empty_directory_is_deleted_only_with_force() {
     let (host, directories) = (Host::new(), DirectoryProvider::default());
     let (call, path) = (host.call("1", 1), host.path("site"));
     let plain = values(json!({"path": path, "mode": "0750"}));
-    let made = expect_done(create(&directories, &call, DIRECTORY, &plain).await);
+    let object = expect_done(create(&directories, &call, DIRECTORY, &plain).await);
     assert_eq!(
         fs::metadata(&path).unwrap().permissions().mode() & 0o7777,
         0o750
     );
-    assert_eq!(made.attributes["path"], json!(path));
-    assert!(expect_present(read(&directories, &call, DIRECTORY, &made).await).as_aimed);
+    assert_eq!(object.attributes["path"], json!(path));
+    assert!(expect_present(read(&directories, &call, DIRECTORY, &object).await).as_aimed);
 
     fs::create_dir(format!("{path}/inner")).unwrap();
     fs::write(format!("{path}/inner/page"), "x").unwrap();
-    let failure = delete(&directories, &call, DIRECTORY, &made)
+    let failure = delete(&directories, &call, DIRECTORY, &object)
         .await
         .unwrap_err();
     assert!(
@@ -334,14 +334,18 @@ async fn non_empty_directory_is_deleted_only_with_force() {
     );
 
     let forced = values(json!({"path": path, "mode": "0750", "force": true}));
-    let made = expect_done(update(&directories, &call, DIRECTORY, &made, &forced).await);
+    let object = expect_done(update(&directories, &call, DIRECTORY, &object, &forced).await);
     assert_eq!(
-        delete(&directories, &call, DIRECTORY, &made).await.unwrap(),
+        delete(&directories, &call, DIRECTORY, &object)
+            .await
+            .unwrap(),
         Applied::Deleted
     );
     assert!(!fs::exists(&path).unwrap());
     assert_eq!(
-        delete(&directories, &call, DIRECTORY, &made).await.unwrap(),
+        delete(&directories, &call, DIRECTORY, &object)
+            .await
+            .unwrap(),
         Applied::Gone
     );
 }
@@ -359,11 +363,11 @@ async fn foreign_directory_conflicts_and_is_never_deleted() {
 
     // An instance creates the directory, which is then removed and recreated externally.
     fs::remove_dir(&path).unwrap();
-    let made = expect_done(create(&directories, &host.call("1", 2), DIRECTORY, &wanted).await);
+    let created = expect_done(create(&directories, &host.call("1", 2), DIRECTORY, &wanted).await);
     fs::remove_dir(&path).unwrap();
     fs::create_dir(&path).unwrap();
     assert_eq!(
-        delete(&directories, &host.call("1", 3), DIRECTORY, &made)
+        delete(&directories, &host.call("1", 3), DIRECTORY, &created)
             .await
             .unwrap(),
         Applied::Gone
@@ -418,9 +422,9 @@ async fn diff_shows_excerpt_of_large_file_and_digest_of_binary() {
     let (call, path) = (host.call("1", 1), host.path("large"));
     let content = "0123456789".repeat(20_000);
     let wanted = values(json!({"path": path, "content": content}));
-    let made = expect_done(create(&files, &call, FILE, &wanted).await);
+    let created = expect_done(create(&files, &call, FILE, &wanted).await);
     let shown = async || {
-        let observed = expect_present(read_with_properties(&files, &call, &made, &wanted).await);
+        let observed = expect_present(read_with_properties(&files, &call, &created, &wanted).await);
         let one = &observed.differences[0];
         assert_eq!(one.path.to_string(), "content");
         [&one.desired, &one.found].map(|value| value.as_str().unwrap().to_owned())
@@ -458,24 +462,24 @@ async fn symlink_at_path_is_never_followed() {
     let (host, files) = (Host::new(), FileProvider::default());
     let (call, path) = (host.call("1", 1), host.path("page"));
     let wanted = values(json!({"path": path, "content": "right", "mode": "0600"}));
-    let made = expect_done(create(&files, &call, FILE, &wanted).await);
+    let object = expect_done(create(&files, &call, FILE, &wanted).await);
     fs::write(host.path("theirs"), "right").unwrap();
     let theirs = fs::Permissions::from_mode(0o644);
     fs::set_permissions(host.path("theirs"), theirs.clone()).unwrap();
     fs::remove_file(&path).unwrap();
     std::os::unix::fs::symlink(host.path("theirs"), &path).unwrap();
 
-    let observed = expect_present(read(&files, &call, FILE, &made).await);
+    let observed = expect_present(read(&files, &call, FILE, &object).await);
     assert_eq!(
         format_differences(&observed),
         [": \"file\" is \"a symbolic link\""]
     );
     assert_eq!(
-        delete(&files, &call, FILE, &made).await.unwrap(),
+        delete(&files, &call, FILE, &object).await.unwrap(),
         Applied::Gone
     );
-    let made = expect_done(update(&files, &call, FILE, &made, &wanted).await);
-    assert!(expect_present(read(&files, &call, FILE, &made).await).as_aimed);
+    let object = expect_done(update(&files, &call, FILE, &object, &wanted).await);
+    assert!(expect_present(read(&files, &call, FILE, &object).await).as_aimed);
     assert!(fs::symlink_metadata(&path).unwrap().is_file());
     assert_eq!(
         fs::metadata(host.path("theirs"))
@@ -492,20 +496,20 @@ async fn forced_delete_ignores_symlinks_and_stops_at_lease_expiry() {
     let (host, directories) = (Host::new(), DirectoryProvider::default());
     let (call, path) = (host.call("1", 1), host.path("site"));
     let forced = values(json!({"path": path, "force": true}));
-    let made = expect_done(create(&directories, &call, DIRECTORY, &forced).await);
+    let created = expect_done(create(&directories, &call, DIRECTORY, &forced).await);
     fs::create_dir_all(host.path("outside/inner")).unwrap();
     fs::create_dir_all(format!("{path}/a/b/c")).unwrap();
     fs::write(format!("{path}/a/b/page"), "x").unwrap();
     std::os::unix::fs::symlink(host.path("outside"), format!("{path}/a/link")).unwrap();
 
     call.lease.send(BootTime::now()).unwrap();
-    let failure = delete(&directories, &call, DIRECTORY, &made)
+    let failure = delete(&directories, &call, DIRECTORY, &created)
         .await
         .unwrap_err();
     assert_eq!(failure.class, FailureClass::Aborted);
     assert!(fs::exists(format!("{path}/a/b/page")).unwrap());
     assert_eq!(
-        delete(&directories, &host.call("1", 2), DIRECTORY, &made)
+        delete(&directories, &host.call("1", 2), DIRECTORY, &created)
             .await
             .unwrap(),
         Applied::Deleted

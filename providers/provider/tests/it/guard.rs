@@ -92,9 +92,10 @@ async fn background_children_are_killed_but_new_session_survives() {
     );
     let call = host.call("1", 1);
     let wanted = values(json!({"create": script}));
-    let made = tokio::time::timeout(TEST_TIMEOUT, create(&provider, &call, COMMAND, &wanted)).await;
-    let made = expect_done(
-        made.expect("the call should not wait for pipes held open by background processes"),
+    let object =
+        tokio::time::timeout(TEST_TIMEOUT, create(&provider, &call, COMMAND, &wanted)).await;
+    let object = expect_done(
+        object.expect("the call should not wait for pipes held open by background processes"),
     );
     let [child, service] = until_hanging(&host).await;
     until_all_exit(std::slice::from_ref(&child)).await;
@@ -102,7 +103,7 @@ async fn background_children_are_killed_but_new_session_survives() {
         "process {child} (sleep) was started in the background by `create` and killed when the \
          command exited; use Anneal::Process for long-running processes"
     );
-    assert_eq!(made.attributes["ended_processes"], expected.as_str());
+    assert_eq!(object.attributes["ended_processes"], expected.as_str());
     assert!(is_running(&service));
     kill_process(
         Pid::from_raw(service.parse().unwrap()).unwrap(),
@@ -223,7 +224,7 @@ async fn background_read_does_not_disturb_running_action() {
     let (host, provider) = (Host::with_unique_cluster(), provider());
     let (acting, reading) = (host.call("1", 1), host.call("1", 0));
     let wanted = values(json!({"create": hanging_script(&host), "read": "true"}));
-    let made = anneal_provider::ObjectState {
+    let object = anneal_provider::ObjectState {
         physical_id: "x".to_owned(),
         ..Default::default()
     };
@@ -232,7 +233,7 @@ async fn background_read_does_not_disturb_running_action() {
         let aim = None;
         let prior = anneal_provider::Prior {
             properties: Some(&wanted),
-            ..prior(&made)
+            ..prior(&object)
         };
         provider
             .read(

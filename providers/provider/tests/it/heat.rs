@@ -25,12 +25,12 @@ async fn none_accepts_any_properties_and_never_changes() {
     let call = host.call("1", 1);
     let anything = values(json!({"a": {"b": [1, 2]}}));
     assert!(provider.validate(NONE, &anything, &[]).await.is_empty());
-    let made = expect_done(create(&provider, &call, NONE, &anything).await);
-    assert_eq!(made.physical_id, "cluster-1");
+    let created = expect_done(create(&provider, &call, NONE, &anything).await);
+    assert_eq!(created.physical_id, "cluster-1");
     let other = values(json!({"c": 1}));
     let request = PlanRequest {
         type_name: NONE,
-        prior: Some(prior(&made)),
+        prior: Some(prior(&created)),
         properties: &other,
         unknown: &[],
         config: &serde_json::Value::Null,
@@ -40,12 +40,12 @@ async fn none_accepts_any_properties_and_never_changes() {
         PlannedAction::Nothing
     );
     assert_eq!(
-        expect_done(update(&provider, &call, NONE, &made, &other).await),
-        made
+        expect_done(update(&provider, &call, NONE, &created, &other).await),
+        created
     );
-    assert!(expect_present(read(&provider, &call, NONE, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, NONE, &created).await).as_aimed);
     assert_eq!(
-        delete(&provider, &call, NONE, &made).await.unwrap(),
+        delete(&provider, &call, NONE, &created).await.unwrap(),
         Applied::Deleted
     );
 }
@@ -54,7 +54,7 @@ async fn none_accepts_any_properties_and_never_changes() {
 async fn value_is_updated_in_place() {
     let (host, provider) = (Host::new(), ValueProvider::default());
     let call = host.call("1", 1);
-    let made = expect_done(
+    let created = expect_done(
         create(
             &provider,
             &call,
@@ -63,19 +63,19 @@ async fn value_is_updated_in_place() {
         )
         .await,
     );
-    assert_eq!(made.attributes["value"], json!(5));
+    assert_eq!(created.attributes["value"], json!(5));
     let updated = expect_done(
         update(
             &provider,
             &call,
             VALUE,
-            &made,
+            &created,
             &values(json!({"value": {"a": []}})),
         )
         .await,
     );
     assert_eq!(updated.attributes["value"], json!({"a": []}));
-    assert_eq!(updated.physical_id, made.physical_id);
+    assert_eq!(updated.physical_id, created.physical_id);
     let wrong = provider
         .validate(VALUE, &values(json!({"value": "x", "type": "number"})), &[])
         .await;
@@ -86,27 +86,28 @@ async fn value_is_updated_in_place() {
 async fn random_string_is_kept_until_a_property_changes() {
     let (host, provider) = (Host::new(), RandomStringProvider::default());
     let call = host.call("1", 1);
-    let made = expect_done(create(&provider, &call, RANDOM, &values(json!({"length": 12}))).await);
-    let value = made.attributes["value"].as_str().unwrap().to_owned();
+    let created =
+        expect_done(create(&provider, &call, RANDOM, &values(json!({"length": 12}))).await);
+    let value = created.attributes["value"].as_str().unwrap().to_owned();
     assert_eq!(
-        (value.len(), made.reference_id.as_deref()),
+        (value.len(), created.reference_id.as_deref()),
         (12, Some(value.as_str()))
     );
     assert!(provider.schemas()[0].attribute("value").unwrap().secret);
-    let seen = expect_present(read(&provider, &call, RANDOM, &made).await);
-    assert_eq!((seen.as_aimed, &seen.made), (true, &made));
+    let seen = expect_present(read(&provider, &call, RANDOM, &created).await);
+    assert_eq!((seen.as_aimed, &seen.made), (true, &created));
 
     // Setting a property explicitly to its default is not a change.
     let same = values(json!({"length": 12, "salt": null}));
     assert_eq!(
-        expect_done(update(&provider, &call, RANDOM, &made, &same).await),
-        made
+        expect_done(update(&provider, &call, RANDOM, &created, &same).await),
+        created
     );
     for other in [
         json!({"length": 13}),
         json!({"length": 12, "salt": "again"}),
     ] {
-        let applied = update(&provider, &call, RANDOM, &made, &values(other))
+        let applied = update(&provider, &call, RANDOM, &created, &values(other))
             .await
             .unwrap();
         assert!(
@@ -129,18 +130,18 @@ async fn test_resource_stores_fails_and_replaces_as_configured() {
     );
     assert!(failure.message.contains("site"), "{}", failure.message);
 
-    let made = expect_done(create(&provider, &call, TEST, &values(json!({}))).await);
-    assert_eq!(made.attributes["output"], json!("test_string"));
+    let created = expect_done(create(&provider, &call, TEST, &values(json!({}))).await);
+    assert_eq!(created.attributes["output"], json!("test_string"));
     assert!(
-        made.physical_id.starts_with("web-site-"),
+        created.physical_id.starts_with("web-site-"),
         "{}",
-        made.physical_id
+        created.physical_id
     );
 
     // With the property `fail: true`, an update fails even if the `value` property is unchanged. A
     // failed update does not store the new `value`.
     for failing in [json!({"value": "new", "fail": true}), json!({"fail": true})] {
-        update(&provider, &call, TEST, &made, &values(failing))
+        update(&provider, &call, TEST, &created, &values(failing))
             .await
             .unwrap_err();
     }
@@ -149,21 +150,21 @@ async fn test_resource_stores_fails_and_replaces_as_configured() {
             &provider,
             &call,
             TEST,
-            &made,
+            &created,
             &values(json!({"value": "new"})),
         )
         .await,
     );
     assert_eq!(
         (&updated.attributes["output"], &updated.physical_id),
-        (&json!("new"), &made.physical_id)
+        (&json!("new"), &created.physical_id)
     );
 
     for replacing in [
         json!({"value": "x", "update_replace": true}),
         json!({"update_replace_value": "x"}),
     ] {
-        let applied = update(&provider, &call, TEST, &made, &values(replacing))
+        let applied = update(&provider, &call, TEST, &created, &values(replacing))
             .await
             .unwrap();
         assert!(
@@ -177,7 +178,7 @@ async fn test_resource_stores_fails_and_replaces_as_configured() {
             &provider,
             &call,
             TEST,
-            &made,
+            &created,
             &values(json!({"update_replace": true})),
         )
         .await,
@@ -187,7 +188,7 @@ async fn test_resource_stores_fails_and_replaces_as_configured() {
             &provider,
             &call,
             TEST,
-            &made,
+            &created,
             &values(json!({"value": "y"})),
         )
         .await,
@@ -271,11 +272,11 @@ async fn delay_waits_for_configured_actions() {
         json!({"min_wait": 0.1, "max_jitter": 1, "jitter_multiplier": 0.05, "actions": ["DELETE"]}),
     );
     let start = Instant::now();
-    let made = expect_done(create(&provider, &call, DELAY, &properties).await);
+    let object = expect_done(create(&provider, &call, DELAY, &properties).await);
     let created = start.elapsed();
-    assert_eq!(made.reference_id.as_deref(), Some("site"));
+    assert_eq!(object.reference_id.as_deref(), Some("site"));
     assert_eq!(
-        delete(&provider, &call, DELAY, &made).await.unwrap(),
+        delete(&provider, &call, DELAY, &object).await.unwrap(),
         Applied::Deleted
     );
     assert!(start.elapsed() - created >= Duration::from_millis(100));

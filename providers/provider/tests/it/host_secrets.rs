@@ -102,8 +102,8 @@ fn supervisor(host: &Host) -> String {
     state(host).1["supervisor"]["pid"].to_string()
 }
 
-fn pid(made: &ObjectState) -> String {
-    made.attributes["pid"].to_string()
+fn pid(object: &ObjectState) -> String {
+    object.attributes["pid"].to_string()
 }
 
 fn kill(pid: &str) {
@@ -190,14 +190,14 @@ async fn command_leaks_no_secret_while_running_or_after_engine_loss() {
         },
         lease: call.lease,
     };
-    let made = expect_present(probe(&provider, &next, COMMAND, aim).await).made;
+    let object = expect_present(probe(&provider, &next, COMMAND, aim).await).made;
     // A probe from an engine without the encryption key cannot read the command's record. The probe
     // must fail instead of assuming that no record exists.
     let mut keyless = host.call("1", 3);
     keyless.ctx.seals = Seals::default();
     let failure = failed_probe(&provider, &keyless, COMMAND, aim).await;
     assert!(failure.message.contains("encryption key"), "{failure}");
-    let deleted = delete(&provider, &next, COMMAND, &made).await.unwrap();
+    let deleted = delete(&provider, &next, COMMAND, &object).await.unwrap();
     assert_eq!(deleted, Applied::Deleted);
     assert!(!Path::new(&host.path("go")).exists());
     assert_no_plaintext_secret(&host);
@@ -236,8 +236,8 @@ async fn plaintext_records_are_readable_after_adding_key() {
         [of_another],
         "another member's record should be unchanged"
     );
-    let made = expect_present(seen).made;
-    let deleted = delete(&provider, &host.call("1", 3), COMMAND, &made).await;
+    let state = expect_present(seen).made;
+    let deleted = delete(&provider, &host.call("1", 3), COMMAND, &state).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
     assert!(!Path::new(&object).exists());
 }
@@ -247,11 +247,11 @@ async fn file_content_is_stored_only_at_its_path() {
     let host = sealed_host();
     let provider = FileProvider::default();
     let wanted = values(json!({"path": host.path("page"), "content": SECRET}));
-    let made = expect_done(create(&provider, &host.call("1", 1), "Anneal::File", &wanted).await);
+    let created = expect_done(create(&provider, &host.call("1", 1), "Anneal::File", &wanted).await);
     assert_eq!(fs::read_to_string(host.path("page")).unwrap(), SECRET);
     assert!(Path::new(&host.path("host/files")).is_dir());
     assert_no_plaintext_secret(&host);
-    let deleted = delete(&provider, &host.call("1", 2), "Anneal::File", &made).await;
+    let deleted = delete(&provider, &host.call("1", 2), "Anneal::File", &created).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
 }
 
@@ -282,7 +282,7 @@ async fn process_specification_is_encrypted_on_disk() {
     let _cleanup = ProcessCleanup(&host);
     let provider = ProcessProvider::new(companion());
     let call = host.call("1", 1);
-    let made = expect_done(create(&provider, &call, PROCESS, &server(&host, "always")).await);
+    let object = expect_done(create(&provider, &call, PROCESS, &server(&host, "always")).await);
     let assert_no_leak = || {
         let lines = arguments(&[supervisor(&host)]);
         assert!(
@@ -304,7 +304,7 @@ async fn process_specification_is_encrypted_on_disk() {
 
     // The supervisor has no decryption key, but can still restart a killed process because it keeps
     // the configuration in memory.
-    kill(&pid(&made));
+    kill(&pid(&object));
     eventually_async("the process is restarted", async || start_count(&host) == 2).await;
     eventually_async("the pid is recorded", async || {
         state(&host).1["process"]["pid"].is_number()
@@ -316,21 +316,28 @@ async fn process_specification_is_encrypted_on_disk() {
     let mut other = host.call("1", 2);
     other.ctx.seals = keys(&host);
     let supervised_by = supervisor(&host);
-    let made =
-        expect_done(update(&provider, &other, PROCESS, &made, &server(&host, "never")).await);
+    let object =
+        expect_done(update(&provider, &other, PROCESS, &object, &server(&host, "never")).await);
     assert_eq!((start_count(&host), supervisor(&host)), (2, supervised_by));
-    assert!(expect_present(read(&provider, &other, PROCESS, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &other, PROCESS, &object).await).as_aimed);
     let mut keyless = host.call("1", 3);
     keyless.ctx.seals = Seals::default();
-    let refused = update(&provider, &keyless, PROCESS, &made, &server(&host, "never")).await;
+    let refused = update(
+        &provider,
+        &keyless,
+        PROCESS,
+        &object,
+        &server(&host, "never"),
+    )
+    .await;
     let refused = refused.unwrap_err();
     assert!(refused.message.contains("encryption key"), "{refused}");
-    assert!(is_running(&pid(&made)));
+    assert!(is_running(&pid(&object)));
     assert_no_leak();
-    kill(&pid(&made));
+    kill(&pid(&object));
     eventually_async("the process is reported as absent", async || {
         matches!(
-            read(&provider, &other, PROCESS, &made).await,
+            read(&provider, &other, PROCESS, &object).await,
             Observed::Absent { .. }
         )
     })
@@ -399,7 +406,7 @@ async fn process_from_earlier_release_keeps_running_until_restart() {
     let seen = expect_present(probe(&provider, &host.call("1", 2), PROCESS, aim).await);
     assert_eq!(format_differences(&seen), Vec::<String>::new());
     let supervised_by = supervisor(&host);
-    let made = expect_done(create(&provider, &host.call("1", 3), PROCESS, &wanted).await);
+    let created = expect_done(create(&provider, &host.call("1", 3), PROCESS, &wanted).await);
     assert_eq!((start_count(&host), supervisor(&host)), (1, supervised_by));
     let order = fs::read(record.join("order.json")).unwrap();
     let order: Value = serde_json::from_slice(&order)
@@ -408,7 +415,7 @@ async fn process_from_earlier_release_keeps_running_until_restart() {
 
     // Restarting the process replaces the old release's supervisor, so the stored settings can now
     // be encrypted.
-    let prior = crate::support::prior(&made);
+    let prior = crate::support::prior(&created);
     assert!(
         provider
             .restart(&host.call("1", 4).ctx, prior)
@@ -424,7 +431,7 @@ async fn process_from_earlier_release_keeps_running_until_restart() {
         occurrences, 2,
         "output from before the restart should be kept: {printed}"
     );
-    let deleted = delete(&provider, &host.call("1", 5), PROCESS, &made).await;
+    let deleted = delete(&provider, &host.call("1", 5), PROCESS, &created).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
     assert!(!Path::new(&record).exists());
 }
@@ -445,8 +452,8 @@ async fn child_of_shell_gets_stop_timeout() {
         "stop_timeout_seconds": 60,
     }));
     let call = host.call("1", 1);
-    let made = expect_done(create(&provider, &call, PROCESS, &wanted).await);
-    let deleted = delete(&provider, &call, PROCESS, &made).await.unwrap();
+    let created = expect_done(create(&provider, &call, PROCESS, &wanted).await);
+    let deleted = delete(&provider, &call, PROCESS, &created).await.unwrap();
     assert_eq!(deleted, Applied::Deleted);
     assert_eq!(fs::read_to_string(ended).unwrap(), "in peace\n");
 }

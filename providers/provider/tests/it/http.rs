@@ -147,22 +147,22 @@ async fn object_is_created_read_updated_and_deleted() {
             .await
             .is_empty()
     );
-    let made = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
+    let object = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
     assert_eq!(
-        (made.physical_id.as_str(), &made.attributes["version"]),
+        (object.physical_id.as_str(), &object.attributes["version"]),
         ("1", &json!("e1"))
     );
     assert_eq!(
         api.lock().unwrap().calls,
         ["POST /things cluster-1-create-1 7"]
     );
-    assert!(expect_present(read(&provider, &call, HTTP, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, HTTP, &object).await).as_aimed);
 
     let mut bigger = object_properties(&url);
     bigger["body"]["size"] = json!(3);
     let request = PlanRequest {
         type_name: HTTP,
-        prior: Some(prior(&made)),
+        prior: Some(prior(&object)),
         properties: &bigger,
         unknown: &[],
         config: &serde_json::Value::Null,
@@ -171,7 +171,7 @@ async fn object_is_created_read_updated_and_deleted() {
         provider.plan(request).await.unwrap().action,
         PlannedAction::Update { .. }
     ));
-    let made = expect_done(update(&provider, &call, HTTP, &made, &bigger).await);
+    let object = expect_done(update(&provider, &call, HTTP, &object, &bigger).await);
     assert_eq!(api.lock().unwrap().objects["1"]["size"], json!(3));
 
     // After an external change, only declared fields count as drift. Fields added by the server are
@@ -180,25 +180,25 @@ async fn object_is_created_read_updated_and_deleted() {
         "1".to_owned(),
         json!({"id": "1", "name": "web", "size": 9, "at": 5}),
     );
-    let observed = expect_present(read(&provider, &call, HTTP, &made).await);
+    let observed = expect_present(read(&provider, &call, HTTP, &object).await);
     assert_eq!(format_differences(&observed), ["body.size: 3 is 9"]);
-    expect_done(update(&provider, &call, HTTP, &made, &bigger).await);
-    assert!(expect_present(read(&provider, &call, HTTP, &made).await).as_aimed);
+    expect_done(update(&provider, &call, HTTP, &object, &bigger).await);
+    assert!(expect_present(read(&provider, &call, HTTP, &object).await).as_aimed);
 
     assert_eq!(
-        delete(&provider, &call, HTTP, &made).await.unwrap(),
+        delete(&provider, &call, HTTP, &object).await.unwrap(),
         Applied::Deleted
     );
     assert_eq!(
-        delete(&provider, &call, HTTP, &made).await.unwrap(),
+        delete(&provider, &call, HTTP, &object).await.unwrap(),
         Applied::Gone
     );
     assert_eq!(
-        read(&provider, &call, HTTP, &made).await,
+        read(&provider, &call, HTTP, &object).await,
         Observed::absent()
     );
     assert_eq!(
-        update(&provider, &call, HTTP, &made, &bigger)
+        update(&provider, &call, HTTP, &object, &bigger)
             .await
             .unwrap(),
         Applied::Gone
@@ -533,18 +533,20 @@ async fn change_without_update_request_requires_replacement() {
     let call = host.call("1", 1);
     let mut fixed = object_properties(&url);
     fixed.remove("update");
-    let made = expect_done(create(&provider, &call, HTTP, &fixed).await);
+    let object = expect_done(create(&provider, &call, HTTP, &fixed).await);
     let mut other = fixed.clone();
     other["body"]["name"] = json!("db");
-    let applied = update(&provider, &call, HTTP, &made, &other).await.unwrap();
+    let applied = update(&provider, &call, HTTP, &object, &other)
+        .await
+        .unwrap();
     assert!(
         matches!(applied, Applied::NeedsReplace { because } if because[0].to_string() == "body")
     );
     // Changing only the attribute mappings sends no update request.
     let mut remapped = fixed.clone();
     remapped["attributes"]["called"] = json!("/name");
-    let made = expect_done(update(&provider, &call, HTTP, &made, &remapped).await);
-    assert_eq!(made.attributes["called"], json!("web"));
+    let object = expect_done(update(&provider, &call, HTTP, &object, &remapped).await);
+    assert_eq!(object.attributes["called"], json!("web"));
     let calls = api.lock().unwrap().calls.clone();
     // Expect the `POST` of the create, and then only a single `GET` for each of the two updates.
     assert_eq!(
@@ -574,15 +576,15 @@ async fn read_only_resource_never_modifies_object() {
         .unwrap()
         .objects
         .insert("1".to_owned(), json!({"name": "web"}));
-    let made = expect_done(create(&provider, &call, HTTP, &page).await);
+    let created = expect_done(create(&provider, &call, HTTP, &page).await);
     assert_eq!(
-        (&made.attributes["status"], &made.attributes["called"]),
+        (&created.attributes["status"], &created.attributes["called"]),
         (&json!(200), &json!("web"))
     );
-    assert_eq!(made.attributes["body"], json!({"name": "web"}));
-    assert!(expect_present(read(&provider, &call, HTTP, &made).await).as_aimed);
+    assert_eq!(created.attributes["body"], json!({"name": "web"}));
+    assert!(expect_present(read(&provider, &call, HTTP, &created).await).as_aimed);
     assert_eq!(
-        delete(&provider, &call, HTTP, &made).await.unwrap(),
+        delete(&provider, &call, HTTP, &created).await.unwrap(),
         Applied::Deleted
     );
     assert_eq!(api.lock().unwrap().objects.len(), 1);
@@ -601,11 +603,11 @@ async fn read_only_resource_never_modifies_object() {
 async fn missing_id_never_targets_the_collection() {
     let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
-    let made = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
+    let created = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
     for id in ["", ".", ".."] {
         let nameless = anneal_provider::ObjectState {
             physical_id: id.to_owned(),
-            ..made.clone()
+            ..created.clone()
         };
         let failure = delete(&provider, &call, HTTP, &nameless).await.unwrap_err();
         assert_eq!(failure.verdict, FailureEffect::NothingDone);
@@ -618,11 +620,11 @@ async fn missing_id_never_targets_the_collection() {
 async fn html_response_is_not_drift() {
     let (host, provider, (url, api)) = (Host::new(), HttpProvider::default(), serve().await);
     let call = host.call("1", 1);
-    let made = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
+    let created = expect_done(create(&provider, &call, HTTP, &object_properties(&url)).await);
     api.lock().unwrap().fail_before = Some((StatusCode::OK, "<html>busy").into_response());
     let request = anneal_provider::ReadRequest {
         type_name: HTTP,
-        prior: prior(&made),
+        prior: prior(&created),
         aim: None,
     };
     let failure = provider.read(&call.ctx, request).await.unwrap_err();

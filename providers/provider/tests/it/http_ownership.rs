@@ -223,10 +223,10 @@ async fn put_does_not_overwrite_existing_object() {
         assert_eq!(site.lock().unwrap().objects["/page"], theirs);
     }
     let adopting = page(&url, json!({"adopt": true}));
-    let made = expect_done(create(&provider, &host.call("1", 3), HTTP, &adopting).await);
+    let created = expect_done(create(&provider, &host.call("1", 3), HTTP, &adopting).await);
     assert_eq!(site.lock().unwrap().objects["/page"]["text"], "ours");
     assert_eq!(
-        delete(&provider, &host.call("1", 4), HTTP, &made).await,
+        delete(&provider, &host.call("1", 4), HTTP, &created).await,
         Ok(Applied::Deleted)
     );
     expect_done(create(&provider, &host.call("2", 5), HTTP, &page(&url, json!({}))).await);
@@ -379,8 +379,8 @@ async fn resent_create_keeps_its_original_payload() {
         .await;
         assert_eq!(expect_present(observed).made.physical_id, "1");
     }
-    let made = expect_done(create(&provider, &host.call("1", 5), HTTP, &wanted).await);
-    assert_eq!(made.attributes["body"]["token"], "1");
+    let created = expect_done(create(&provider, &host.call("1", 5), HTTP, &wanted).await);
+    assert_eq!(created.attributes["body"]["token"], "1");
     assert_eq!(site.lock().unwrap().objects.len(), 1);
 }
 
@@ -429,10 +429,10 @@ async fn forgotten_object_is_found_by_its_tag() {
             provider.left_by_another_cluster(&call.ctx, request).await
         };
         assert_eq!(leftover(&host.call("1", 2)).await, Ok(None));
-        let made = expect_done(create(&provider, &host.call("1", 1), HTTP, &wanted).await);
+        let created = expect_done(create(&provider, &host.call("1", 1), HTTP, &wanted).await);
         assert_eq!(
             leftover(&host.call("1", 2)).await,
-            Ok(Some(made.physical_id))
+            Ok(Some(created.physical_id))
         );
         assert_eq!(leftover(&host.call("2", 2)).await, Ok(None));
         site.lock().unwrap().objects.clear();
@@ -464,8 +464,8 @@ async fn new_cluster_adopts_object_by_path_or_matching_fields() {
             properties: wanted,
             private: &[],
         };
-        let made = provider.import(&call.ctx, request).await.unwrap();
-        assert_eq!(made.physical_id, before.physical_id);
+        let imported = provider.import(&call.ctx, request).await.unwrap();
+        assert_eq!(imported.physical_id, before.physical_id);
     }
     // Neither object can be adopted: the first belongs to another resource of this cluster, and the
     // second differs from the declaration.

@@ -62,7 +62,7 @@ async fn process_logs_continue_across_restarts_and_replacement() {
     let wanted = |name: &str| {
         values(json!({"command": script, "environment": {"NAME": name, "RESUME": resume_file}}))
     };
-    let made = expect_done(create(&provider, &call, PROCESS, &wanted("one")).await);
+    let object = expect_done(create(&provider, &call, PROCESS, &wanted("one")).await);
     let mut reader = LogFollower::default();
     reader.until(&provider, &call, "first one\n").await;
     reader.until(&provider, &call, " running since ").await;
@@ -70,23 +70,23 @@ async fn process_logs_continue_across_restarts_and_replacement() {
     fs::write(&resume_file, "").unwrap();
     reader.until(&provider, &call, "half of a line\n").await;
 
-    let made = expect_done(update(&provider, &call, PROCESS, &made, &wanted("two")).await);
+    let object = expect_done(update(&provider, &call, PROCESS, &object, &wanted("two")).await);
     reader.until(&provider, &call, "first two\n").await;
-    let pid = made.attributes["pid"].to_string();
+    let pid = object.attributes["pid"].to_string();
     let runs = format!("--- process {pid} running since ");
     reader.until(&provider, &call, &runs).await;
 
-    let deleted = delete(&provider, &call, PROCESS, &made).await;
+    let deleted = delete(&provider, &call, PROCESS, &object).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
     let successor = host.call("2", 2);
-    let made = expect_done(create(&provider, &successor, PROCESS, &wanted("three")).await);
+    let object = expect_done(create(&provider, &successor, PROCESS, &wanted("three")).await);
     reader.until(&provider, &successor, "first three\n").await;
     reader.read_more(&provider, &successor).await;
     for name in ["one", "two", "three"] {
         let line = format!("first {name}\n");
         assert_eq!(reader.text.matches(&line).count(), 1, "{}", reader.text);
     }
-    let deleted = delete(&provider, &successor, PROCESS, &made).await;
+    let deleted = delete(&provider, &successor, PROCESS, &object).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
     assert_eq!(log_tail(&provider, &successor, 100).await, None);
 }
@@ -109,8 +109,9 @@ async fn command_logs_are_readable_while_running() {
         reader.until(&provider, &call, "exited with code 0").await;
         reader.text
     };
-    let (made, text) = tokio::join!(create(&provider, &call, "Anneal::Command", &wanted), follow);
-    expect_done(made);
+    let (created, text) =
+        tokio::join!(create(&provider, &call, "Anneal::Command", &wanted), follow);
+    expect_done(created);
     let lines: Vec<&str> = text.lines().collect();
     assert_eq!(lines.len(), 4, "{text}");
     assert_eq!(lines[1..3], ["begins", "ends"]);

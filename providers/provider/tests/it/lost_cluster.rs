@@ -87,11 +87,11 @@ async fn command_object_is_adopted_through_its_read_script() {
         .await
         .unwrap()
         .unwrap();
-    let made = import(&provider, &call, &id, &wanted).await.unwrap();
-    assert_eq!(made.physical_id, id);
-    let made = expect_done(update(&provider, &call, COMMAND, &made, &wanted).await);
+    let object = import(&provider, &call, &id, &wanted).await.unwrap();
+    assert_eq!(object.physical_id, id);
+    let object = expect_done(update(&provider, &call, COMMAND, &object, &wanted).await);
     assert!(Path::new(&path).join("updated").exists() && Path::new(&path).join("rows").exists());
-    let deleted = delete(&provider, &call, COMMAND, &made).await;
+    let deleted = delete(&provider, &call, COMMAND, &object).await;
     assert_eq!(deleted, Ok(Applied::Deleted));
     assert!(!Path::new(&path).exists());
     // This `read` script succeeds whether or not an object exists, so its success must not count as
@@ -109,7 +109,7 @@ async fn leftover_process_is_restarted_under_new_cluster() {
     let host = Host::with_unique_cluster();
     let provider = ProcessProvider::new(companion());
     let wanted = values(json!({"command": ["sleep", "1000"], "stop_timeout_seconds": 5}));
-    let pid = |made: &ObjectState| made.attributes["pid"].to_string();
+    let pid = |imported: &ObjectState| imported.attributes["pid"].to_string();
     let call = host.call("1", 2);
     // Processes of another resource, or of another instance in this cluster, must not match.
     let mut other = foreign_cluster_call(&host, "6");
@@ -143,11 +143,11 @@ async fn leftover_process_is_restarted_under_new_cluster() {
             .contains("no process from a lost cluster has this id")
     );
     assert!(is_running(&pid(&before)));
-    let made = import(&provider, &call, &before.physical_id, &wanted)
+    let imported = import(&provider, &call, &before.physical_id, &wanted)
         .await
         .unwrap();
-    assert!(!is_running(&pid(&before)) && is_running(&pid(&made)));
-    assert!(expect_present(read(&provider, &call, PROCESS, &made).await).as_aimed);
+    assert!(!is_running(&pid(&before)) && is_running(&pid(&imported)));
+    assert!(expect_present(read(&provider, &call, PROCESS, &imported).await).as_aimed);
     assert_eq!(
         find_leftover(&provider, &call, PROCESS, &wanted).await,
         Ok(None)
@@ -157,7 +157,7 @@ async fn leftover_process_is_restarted_under_new_cluster() {
     // provider cannot tell which process to adopt, so it must fail and ask the user to choose with
     // `--import`.
     let again = ["8", "9"].map(|instance| foreign_cluster_call(&host, instance));
-    let mut all = vec![(&call, made), (&ours, own), (&other, others)];
+    let mut all = vec![(&call, imported), (&ours, own), (&other, others)];
     for call in &again {
         all.push((
             call,
@@ -168,12 +168,12 @@ async fn leftover_process_is_restarted_under_new_cluster() {
         .await
         .unwrap_err();
     assert!(refused.message.contains("--import site=ID"), "{refused}");
-    for (call, made) in all {
+    for (call, imported) in all {
         assert!(
-            is_running(&pid(&made)),
+            is_running(&pid(&imported)),
             "unrelated processes should keep running"
         );
-        let deleted = delete(&provider, call, PROCESS, &made).await;
+        let deleted = delete(&provider, call, PROCESS, &imported).await;
         assert_eq!(deleted, Ok(Applied::Deleted));
     }
 }

@@ -29,8 +29,8 @@ fn provider() -> ProcessProvider {
     })
 }
 
-fn pid(made: &ObjectState) -> String {
-    made.attributes["pid"].to_string()
+fn pid(object: &ObjectState) -> String {
+    object.attributes["pid"].to_string()
 }
 
 fn kill(pid: &str) {
@@ -68,17 +68,17 @@ async fn process_runs_until_resource_is_deleted() {
     let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("lives-1", 1);
     let wanted = values(json!({"command": ["sleep", "1000"]}));
-    let made = expect_done(create(&provider, &call, PROCESS, &wanted).await);
-    assert!(is_running(&pid(&made)));
+    let created = expect_done(create(&provider, &call, PROCESS, &wanted).await);
+    assert!(is_running(&pid(&created)));
     assert!(
-        made.attributes["started_at"]
+        created.attributes["started_at"]
             .as_str()
             .unwrap()
             .ends_with('Z'),
         "{:?}",
-        made.attributes
+        created.attributes
     );
-    assert!(expect_present(read(&provider, &call, PROCESS, &made).await).as_aimed);
+    assert!(expect_present(read(&provider, &call, PROCESS, &created).await).as_aimed);
 
     // The supervisor is not a child of this process, so it survives when this process exits.
     let state = fs::read_to_string(record(&host).join("state.json")).unwrap();
@@ -99,12 +99,12 @@ async fn process_runs_until_resource_is_deleted() {
     // duplicate.
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     let observed = expect_present(probe(&provider, &host.call("lives-1", 2), PROCESS, aim).await);
-    assert_eq!((observed.as_aimed, &observed.made), (true, &made));
+    assert_eq!((observed.as_aimed, &observed.made), (true, &created));
     assert_eq!(
         pid(&expect_done(
             create(&provider, &host.call("lives-1", 3), PROCESS, &wanted).await
         )),
-        pid(&made)
+        pid(&created)
     );
     assert_eq!(
         probe(&provider, &host.call("lives-2", 4), PROCESS, aim).await,
@@ -112,12 +112,12 @@ async fn process_runs_until_resource_is_deleted() {
     );
 
     assert_eq!(
-        delete(&provider, &call, PROCESS, &made).await.unwrap(),
+        delete(&provider, &call, PROCESS, &created).await.unwrap(),
         Applied::Deleted
     );
-    assert!(!is_running(&pid(&made)));
+    assert!(!is_running(&pid(&created)));
     assert_eq!(
-        delete(&provider, &call, PROCESS, &made).await.unwrap(),
+        delete(&provider, &call, PROCESS, &created).await.unwrap(),
         Applied::Gone
     );
     assert_eq!(
@@ -140,7 +140,7 @@ async fn killed_process_is_absent_unless_restart_is_configured() {
     let (host, provider) = (Host::with_unique_cluster(), provider());
     let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("vanishes-1", 1);
-    let made = expect_done(
+    let created = expect_done(
         create(
             &provider,
             &call,
@@ -149,24 +149,24 @@ async fn killed_process_is_absent_unless_restart_is_configured() {
         )
         .await,
     );
-    kill(&pid(&made));
+    kill(&pid(&created));
     let vanished = async || {
         matches!(
-            read(&provider, &call, PROCESS, &made).await,
+            read(&provider, &call, PROCESS, &created).await,
             Observed::Absent { .. }
         )
     };
     eventually_async("the process has vanished", vanished).await;
-    let Observed::Absent { because } = read(&provider, &call, PROCESS, &made).await else {
+    let Observed::Absent { because } = read(&provider, &call, PROCESS, &created).await else {
         unreachable!()
     };
     assert_eq!(
         because,
-        Some(format!("process {} was killed by signal 9", pid(&made)))
+        Some(format!("process {} was killed by signal 9", pid(&created)))
     );
     let other = values(json!({"command": ["sleep", "1001"]}));
     assert_eq!(
-        update(&provider, &call, PROCESS, &made, &other)
+        update(&provider, &call, PROCESS, &created, &other)
             .await
             .unwrap(),
         Applied::Gone
@@ -174,19 +174,19 @@ async fn killed_process_is_absent_unless_restart_is_configured() {
 
     let restarting = values(json!({"command": "exec sleep 1000", "restart": "on_failure"}));
     let call = host.call("vanishes-2", 2);
-    let made = expect_done(create(&provider, &call, PROCESS, &restarting).await);
-    kill(&pid(&made));
+    let created = expect_done(create(&provider, &call, PROCESS, &restarting).await);
+    kill(&pid(&created));
     let restarted = async || {
-        let Observed::Present(observed) = read(&provider, &call, PROCESS, &made).await else {
+        let Observed::Present(observed) = read(&provider, &call, PROCESS, &created).await else {
             panic!("the process should still be reported as present")
         };
         format_differences(&observed).iter().any(|one| {
-            one.starts_with(&format!("pid: {} is ", pid(&made))) && !one.ends_with("null")
+            one.starts_with(&format!("pid: {} is ", pid(&created))) && !one.ends_with("null")
         })
     };
     eventually_async("the supervisor has restarted the process", restarted).await;
-    let repaired = expect_done(update(&provider, &call, PROCESS, &made, &restarting).await);
-    assert!(is_running(&pid(&repaired)) && pid(&repaired) != pid(&made));
+    let repaired = expect_done(update(&provider, &call, PROCESS, &created, &restarting).await);
+    assert!(is_running(&pid(&repaired)) && pid(&repaired) != pid(&created));
     assert!(expect_present(read(&provider, &call, PROCESS, &repaired).await).as_aimed);
     assert_eq!(
         delete(&provider, &call, PROCESS, &repaired).await.unwrap(),
@@ -205,15 +205,16 @@ async fn environment_change_restarts_process_but_stop_timeout_does_not() {
             json!({"command": script, "environment": {"GREETING": greeting}, "stop_timeout_seconds": stop}),
         )
     };
-    let made = expect_done(create(&provider, &call, PROCESS, &wanted("hello", 1.0)).await);
-    let same = expect_done(update(&provider, &call, PROCESS, &made, &wanted("hello", 2.0)).await);
+    let created = expect_done(create(&provider, &call, PROCESS, &wanted("hello", 1.0)).await);
+    let same =
+        expect_done(update(&provider, &call, PROCESS, &created, &wanted("hello", 2.0)).await);
     assert_eq!(
         (pid(&same), &same.physical_id),
-        (pid(&made), &made.physical_id)
+        (pid(&created), &created.physical_id)
     );
     let changed = expect_done(update(&provider, &call, PROCESS, &same, &wanted("bye", 2.0)).await);
-    assert_ne!(pid(&changed), pid(&made));
-    assert!(!is_running(&pid(&made)));
+    assert_ne!(pid(&changed), pid(&created));
+    assert!(!is_running(&pid(&created)));
     eventually_async("the process has written the new greeting", async || {
         fs::read_to_string(host.path("out")).unwrap() == "bye\n"
     })
@@ -246,7 +247,7 @@ async fn immediate_exit_fails_create_with_output() {
     eventually_async("the create reports the exit", async || {
         match create(&provider, &call, PROCESS, &failing).await {
             Err(error) => failure = Some(error),
-            Ok(made) => drop(delete(&provider, &call, PROCESS, &expect_done(Ok(made))).await),
+            Ok(object) => drop(delete(&provider, &call, PROCESS, &expect_done(Ok(object))).await),
         }
         failure.is_some()
     })
@@ -324,18 +325,18 @@ async fn create_completes_when_health_check_passes() {
         .await;
         healthy.store(true, Ordering::SeqCst);
     };
-    let (made, ()) = tokio::join!(create(&provider, &call, PROCESS, &wanted), becomes_healthy);
-    let made = expect_done(made);
-    assert!(expect_present(read(&provider, &call, PROCESS, &made).await).as_aimed);
+    let (object, ()) = tokio::join!(create(&provider, &call, PROCESS, &wanted), becomes_healthy);
+    let object = expect_done(object);
+    assert!(expect_present(read(&provider, &call, PROCESS, &object).await).as_aimed);
     healthy.store(false, Ordering::SeqCst);
-    let observed = expect_present(read(&provider, &call, PROCESS, &made).await);
+    let observed = expect_present(read(&provider, &call, PROCESS, &object).await);
     assert!(
         format_differences(&observed)[0].starts_with("health: \"healthy\" is "),
         "{:?}",
         format_differences(&observed)
     );
     assert_eq!(
-        delete(&provider, &call, PROCESS, &made).await.unwrap(),
+        delete(&provider, &call, PROCESS, &object).await.unwrap(),
         Applied::Deleted
     );
 
@@ -349,9 +350,9 @@ async fn create_completes_when_health_check_passes() {
         // short.
         probe["timeout_seconds"] = json!(1);
         let call = host.call("health-2", 1);
-        let made = expect_done(create(&provider, &call, PROCESS, &health(probe)).await);
+        let object = expect_done(create(&provider, &call, PROCESS, &health(probe)).await);
         assert_eq!(
-            delete(&provider, &call, PROCESS, &made).await.unwrap(),
+            delete(&provider, &call, PROCESS, &object).await.unwrap(),
             Applied::Deleted
         );
     }
@@ -375,13 +376,14 @@ async fn process_ignoring_sigterm_is_killed_with_its_group() {
         host.path("child")
     );
     let stubborn = values(json!({"command": script, "stop_timeout_seconds": 0.2}));
-    let made = expect_done(create(&provider, &call, PROCESS, &stubborn).await);
-    let children = fs::read_to_string(format!("/proc/{0}/task/{0}/children", pid(&made))).unwrap();
+    let created = expect_done(create(&provider, &call, PROCESS, &stubborn).await);
+    let children =
+        fs::read_to_string(format!("/proc/{0}/task/{0}/children", pid(&created))).unwrap();
     assert_eq!(
-        delete(&provider, &call, PROCESS, &made).await.unwrap(),
+        delete(&provider, &call, PROCESS, &created).await.unwrap(),
         Applied::Deleted
     );
-    for pid in children.split_whitespace().chain([pid(&made).as_str()]) {
+    for pid in children.split_whitespace().chain([pid(&created).as_str()]) {
         assert!(!is_running(pid), "{pid}");
     }
 }
@@ -392,18 +394,18 @@ async fn killing_supervisor_kills_its_process() {
     let _cleanup = ProcessCleanup { host: &host };
     let call = host.call("orphan-1", 1);
     let wanted = values(json!({"command": ["sleep", "1000"], "restart": "always"}));
-    let made = expect_done(create(&provider, &call, PROCESS, &wanted).await);
+    let created = expect_done(create(&provider, &call, PROCESS, &wanted).await);
     let state = fs::read_to_string(record(&host).join("state.json")).unwrap();
     let state: serde_json::Value = serde_json::from_str(&state).unwrap();
     kill(&state["supervisor"]["pid"].to_string());
     eventually_async("the process has ended too", async || {
-        !is_running(&pid(&made))
+        !is_running(&pid(&created))
     })
     .await;
     // The process has exited, but the kernel may still be cleaning up its killed supervisor. A
     // single read could be too early, so poll.
     eventually_async("the process is reported as absent", async || {
-        let observed = read(&provider, &call, PROCESS, &made).await;
+        let observed = read(&provider, &call, PROCESS, &created).await;
         matches!(observed, Observed::Absent { .. })
     })
     .await;
@@ -466,7 +468,7 @@ async fn orphans_of_killed_supervisor_are_killed_before_restart() {
         host.path("stray")
     );
     let wanted = values(json!({"command": script}));
-    let made = expect_done(create(&provider, &call, PROCESS, &wanted).await);
+    let created = expect_done(create(&provider, &call, PROCESS, &wanted).await);
     let stray = || {
         let pid = fs::read_to_string(host.path("stray")).unwrap_or_default();
         pid.trim().to_owned()
@@ -477,17 +479,17 @@ async fn orphans_of_killed_supervisor_are_killed_before_restart() {
     let state: serde_json::Value = serde_json::from_str(&state).unwrap();
     kill(&state["supervisor"]["pid"].to_string());
     eventually_async("the process has ended too", async || {
-        !is_running(&pid(&made))
+        !is_running(&pid(&created))
     })
     .await;
     assert!(is_running(&left));
     eventually_async("the supervisor is reported as killed", async || {
-        let observed = expect_present(read(&provider, &call, PROCESS, &made).await);
+        let observed = expect_present(read(&provider, &call, PROCESS, &created).await);
         format_differences(&observed) == ["supervisor: \"alive\" is \"killed\""]
     })
     .await;
     fs::remove_file(host.path("stray")).unwrap();
-    let repaired = expect_done(update(&provider, &call, PROCESS, &made, &wanted).await);
+    let repaired = expect_done(update(&provider, &call, PROCESS, &created, &wanted).await);
     assert!(!is_running(&left) && is_running(&pid(&repaired)));
     eventually_async("the new stray runs", async || !stray().is_empty()).await;
     let left = stray();
@@ -528,7 +530,7 @@ async fn process_log_size_is_bounded() {
     let chatty = values(json!({
         "command": "while :; do head -c 500000 /dev/zero; sleep 0.02; done", "stop_timeout_seconds": 0.1,
     }));
-    let made = expect_done(create(&provider, &call, PROCESS, &chatty).await);
+    let created = expect_done(create(&provider, &call, PROCESS, &chatty).await);
     let records = fs::read_dir(host.path("host/processes")).unwrap();
     let log = records.flatten().next().unwrap().path().join("log");
     let length = || fs::metadata(&log).unwrap().len();
@@ -541,7 +543,7 @@ async fn process_log_size_is_bounded() {
     let text = log_tail(&provider, &call, 1_000).await.unwrap();
     assert!(text.len() <= 1_100, "{}", text.len());
     assert_eq!(
-        delete(&provider, &call, PROCESS, &made).await,
+        delete(&provider, &call, PROCESS, &created).await,
         Ok(Applied::Deleted)
     );
 }

@@ -22,8 +22,8 @@ fn provider() -> ProcessProvider {
     })
 }
 
-fn pid(made: &ObjectState) -> String {
-    made.attributes["pid"].to_string()
+fn pid(object: &ObjectState) -> String {
+    object.attributes["pid"].to_string()
 }
 
 /// Entry point of the test server, which runs as a child process. Waits for the `MAY_LISTEN` file,
@@ -78,12 +78,12 @@ impl Servers {
         self.let_listen("old");
         let call = self.host.call("old-1", 1);
         let wanted = self.properties("old", json!({"tcp": self.port}));
-        let made = expect_done(create(&self.provider, &call, PROCESS, &wanted).await);
-        (call, made)
+        let created = expect_done(create(&self.provider, &call, PROCESS, &wanted).await);
+        (call, created)
     }
 
-    async fn stop(&self, call: &Call, made: &ObjectState) {
-        let deleted = delete(&self.provider, call, PROCESS, made).await;
+    async fn stop(&self, call: &Call, object: &ObjectState) {
+        let deleted = delete(&self.provider, call, PROCESS, object).await;
         assert_eq!(deleted.unwrap(), Applied::Deleted);
     }
 
@@ -135,11 +135,11 @@ async fn old_process_on_port_does_not_make_new_process_healthy() {
         servers.stop(&old, &old_state).await;
         servers.let_listen("new");
     };
-    let (made, ()) = tokio::join!(creating, handover);
-    let made = expect_done(made);
-    assert!(is_running(&pid(&made)));
-    assert!(expect_present(read(&servers.provider, &call, PROCESS, &made).await).as_aimed);
-    servers.stop(&call, &made).await;
+    let (object, ()) = tokio::join!(creating, handover);
+    let object = expect_done(object);
+    assert!(is_running(&pid(&object)));
+    assert!(expect_present(read(&servers.provider, &call, PROCESS, &object).await).as_aimed);
+    servers.stop(&call, &object).await;
 }
 
 #[tokio::test]
@@ -169,12 +169,12 @@ async fn script_check_counts_only_after_old_process_exits() {
     tokio::pin!(creating);
     tokio::select! {
         biased;
-        made = &mut creating => panic!("the old process was mistaken for the new process: {made:?}"),
+        created = &mut creating => panic!("the old process was mistaken for the new process: {created:?}"),
         () = handover => {}
     }
-    let made = expect_done(creating.await);
-    assert!(is_running(&pid(&made)));
-    servers.stop(&call, &made).await;
+    let created = expect_done(creating.await);
+    assert!(is_running(&pid(&created)));
+    servers.stop(&call, &created).await;
 }
 
 #[tokio::test]
@@ -206,7 +206,7 @@ async fn probe_after_lost_engine_ignores_old_process() {
                 seen.is_some()
             });
             tokio::select! {
-                made = &mut creating => panic!("the old process was mistaken for the new process: {made:?}"),
+                created = &mut creating => panic!("the old process was mistaken for the new process: {created:?}"),
                 () = present => {}
             }
         }

@@ -69,7 +69,7 @@ fn watch(provider: &Arc<ProcessProvider>, host: &Host) -> (Arc<Notifications>, J
     (notifications, watching)
 }
 
-fn supervisor(host: &Host, made: &ObjectState) -> serde_json::Value {
+fn supervisor(host: &Host, object: &ObjectState) -> serde_json::Value {
     let records = fs::read_dir(host.path("host/processes")).unwrap();
     let states = records.map(|record| {
         let state = fs::read_to_string(record.unwrap().path().join("state.json")).unwrap();
@@ -77,7 +77,7 @@ fn supervisor(host: &Host, made: &ObjectState) -> serde_json::Value {
     });
     let matching = states
         .into_iter()
-        .find(|state| state["process"]["pid"] == made.attributes["pid"]);
+        .find(|state| state["process"]["pid"] == object.attributes["pid"]);
     matching.unwrap()["supervisor"]["pid"].clone()
 }
 
@@ -91,9 +91,9 @@ async fn exit_of_process_or_supervisor_is_reported_immediately() {
         host.call("killed-2", 1),
         host.call("stays-3", 1),
     ];
-    let mut made = Vec::new();
+    let mut processes = Vec::new();
     for call in &calls {
-        made.push(expect_done(
+        processes.push(expect_done(
             create(&*provider, call, PROCESS, &wanted).await,
         ));
     }
@@ -103,20 +103,20 @@ async fn exit_of_process_or_supervisor_is_reported_immediately() {
         "a start should not be reported"
     );
 
-    kill(&made[0].attributes["pid"]);
+    kill(&processes[0].attributes["pid"]);
     notifications.until_notified(&calls[0]).await;
     // Kill the supervisor, which normally records the exit of its process. The watcher must report
     // the exit even without that record.
-    kill(&supervisor(&host, &made[1]));
+    kill(&supervisor(&host, &processes[1]));
     notifications.until_notified(&calls[1]).await;
-    assert!(!is_running(&made[1].attributes["pid"].to_string()));
+    assert!(!is_running(&processes[1].attributes["pid"].to_string()));
 
     // If a process exits while no watcher is running, the next watcher reports the exit.
     watching.abort();
     assert!(watching.await.unwrap_err().is_cancelled());
-    kill(&made[2].attributes["pid"]);
+    kill(&processes[2].attributes["pid"]);
     eventually_async("the process has exited", async || {
-        !is_running(&made[2].attributes["pid"].to_string())
+        !is_running(&processes[2].attributes["pid"].to_string())
     })
     .await;
     let (notifications, watching) = watch(&provider, &host);
@@ -130,12 +130,12 @@ async fn requested_restart_is_reported() {
     let (notifications, watching) = watch(&provider, &host);
     let wanted = values(json!({"command": ["sleep", "1000"]}));
     let call = host.call("again-0", 1);
-    let made = expect_done(create(&*provider, &call, PROCESS, &wanted).await);
-    let restarted = provider.restart(&call.ctx, prior(&made)).await;
+    let created = expect_done(create(&*provider, &call, PROCESS, &wanted).await);
+    let restarted = provider.restart(&call.ctx, prior(&created)).await;
     assert_eq!(restarted, Ok(true));
     notifications.until_notified(&call).await;
-    assert!(!is_running(&made.attributes["pid"].to_string()));
-    let deleted = delete(&*provider, &call, PROCESS, &made).await;
+    assert!(!is_running(&created.attributes["pid"].to_string()));
+    let deleted = delete(&*provider, &call, PROCESS, &created).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
     watching.abort();
 }
@@ -146,10 +146,10 @@ async fn automatic_restart_is_reported_and_old_records_are_pruned() {
     let (notifications, watching) = watch(&provider, &host);
     let lasting = values(json!({"command": "exec sleep 1000", "restart": "always"}));
     let call = host.call("lasting-0", 1);
-    let made = expect_done(create(&*provider, &call, PROCESS, &lasting).await);
-    kill(&made.attributes["pid"]);
+    let created = expect_done(create(&*provider, &call, PROCESS, &lasting).await);
+    kill(&created.attributes["pid"]);
     notifications.until_notified(&call).await;
-    let deleted = delete(&*provider, &call, PROCESS, &made).await;
+    let deleted = delete(&*provider, &call, PROCESS, &created).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
 
     // Create successive instances of the same resource, as happens when a process keeps dying.
@@ -159,14 +159,14 @@ async fn automatic_restart_is_reported_and_old_records_are_pruned() {
         let call = host.call(&format!("again-{number}"), 1);
         let mut wanted = wanted.clone();
         wanted.insert("environment".to_owned(), json!({"NUMBER": number}));
-        let made = expect_done(create(&*provider, &call, PROCESS, &wanted).await);
+        let created = expect_done(create(&*provider, &call, PROCESS, &wanted).await);
         if number < 5 {
-            kill(&made.attributes["pid"]);
+            kill(&created.attributes["pid"]);
             notifications.until_notified(&call).await;
         }
-        last = Some((call, made));
+        last = Some((call, created));
     }
-    let (call, made) = last.unwrap();
+    let (call, created) = last.unwrap();
     eventually_async(
         "only two exited records and the running record remain",
         async || fs::read_dir(host.path("host/processes")).unwrap().count() == 3,
@@ -185,7 +185,7 @@ async fn automatic_restart_is_reported_and_old_records_are_pruned() {
         lines[1].contains("was killed by signal 9") && lines[3].contains(" running since "),
         "{text}"
     );
-    let deleted = delete(&*provider, &call, PROCESS, &made).await;
+    let deleted = delete(&*provider, &call, PROCESS, &created).await;
     assert_eq!(deleted.unwrap(), Applied::Deleted);
     watching.abort();
 }

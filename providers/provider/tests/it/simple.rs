@@ -49,27 +49,30 @@ async fn change_requires_replacement_and_lost_create_is_found() {
     let call = host.call("1", 1);
     let (text, other) = (json!({"text": "a"}), json!({"text": "b"}));
     let (text, other) = (values(text), values(other));
-    let made = expect_done(create(&notes, &call, NOTE, &text).await);
-    let again = update(&notes, &call, NOTE, &made, &text).await;
-    assert_eq!(expect_done(again), made);
+    let created = expect_done(create(&notes, &call, NOTE, &text).await);
+    let again = update(&notes, &call, NOTE, &created, &text).await;
+    assert_eq!(expect_done(again), created);
     let because = vec![PropertyPath::property("text")];
-    let changed = update(&notes, &call, NOTE, &made, &other).await;
+    let changed = update(&notes, &call, NOTE, &created, &other).await;
     assert_eq!(changed, Ok(Applied::NeedsReplace { because }));
 
     let aim = Aim::new(ActionKind::Create, Some(&text));
     let found = expect_present(probe(&notes, &call, NOTE, aim).await);
     assert_eq!(
-        found.made, made,
+        found.made, created,
         "the probe should recover the original properties"
     );
     assert!(found.as_aimed);
 
     assert_eq!(
-        delete(&notes, &call, NOTE, &made).await,
+        delete(&notes, &call, NOTE, &created).await,
         Ok(Applied::Deleted)
     );
-    assert_eq!(read(&notes, &call, NOTE, &made).await, Observed::absent());
-    let gone = update(&notes, &call, NOTE, &made, &text).await;
+    assert_eq!(
+        read(&notes, &call, NOTE, &created).await,
+        Observed::absent()
+    );
+    let gone = update(&notes, &call, NOTE, &created, &text).await;
     assert_eq!(gone, Ok(Applied::Gone));
 }
 
@@ -77,7 +80,7 @@ async fn change_requires_replacement_and_lost_create_is_found() {
 async fn unknown_property_is_planned_as_replacement() {
     let (host, notes) = (Host::new(), notes());
     let text = values(json!({"text": "a"}));
-    let made = expect_done(create(&notes, &host.call("1", 1), NOTE, &text).await);
+    let created = expect_done(create(&notes, &host.call("1", 1), NOTE, &text).await);
     let text_is_unknown = [PropertyPath::property("text")];
     for (unknown, expected) in [
         (&[][..], PlannedAction::Nothing),
@@ -90,7 +93,7 @@ async fn unknown_property_is_planned_as_replacement() {
     ] {
         let request = PlanRequest {
             type_name: NOTE,
-            prior: Some(prior(&made)),
+            prior: Some(prior(&created)),
             properties: &text,
             unknown,
             config: &serde_json::Value::Null,

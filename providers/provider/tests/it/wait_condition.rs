@@ -23,14 +23,14 @@ fn signal(number: u64, payload: Value) -> Signal {
 
 async fn deliver_signals(
     (provider, call): (&WaitConditionProvider, &Call),
-    made: &ObjectState,
+    object: &ObjectState,
     properties: &Values,
     signals: &[Signal],
     timed_out: bool,
 ) -> Result<Applied, Failure> {
     let request = ApplyRequest::Update {
         type_name: CONDITION,
-        prior: prior(made),
+        prior: prior(object),
         properties,
         heard: Some(ReceivedSignals {
             signals,
@@ -45,19 +45,19 @@ async fn handle_keeps_token_and_update_handle_is_replaced() {
     let (host, provider) = (Host::new(), WaitHandleProvider::default());
     let call = host.call("17", 1);
     let no_properties = Values::new();
-    let made = expect_done(create(&provider, &call, HANDLE, &no_properties).await);
-    let token = made.attributes["token"].as_str().unwrap();
+    let created = expect_done(create(&provider, &call, HANDLE, &no_properties).await);
+    let token = created.attributes["token"].as_str().unwrap();
     assert_eq!(signalled_instance(token), Some(17));
     assert_eq!(
-        made.attributes["endpoint"],
+        created.attributes["endpoint"],
         "https://anneal.test:7400/v1/signal"
     );
     assert_eq!(
-        expect_done(update(&provider, &call, HANDLE, &made, &no_properties).await),
-        made
+        expect_done(update(&provider, &call, HANDLE, &created, &no_properties).await),
+        created
     );
     let by_url = values(json!({"signal_transport": "CFN_SIGNAL"}));
-    let other = update(&provider, &call, HANDLE, &made, &by_url).await;
+    let other = update(&provider, &call, HANDLE, &created, &by_url).await;
     assert!(
         matches!(other, Ok(Applied::NeedsReplace { .. })),
         "{other:?}"
@@ -69,13 +69,13 @@ async fn handle_keeps_token_and_update_handle_is_replaced() {
     let wrong = provider.validate(HANDLE, &wrong, &[]).await;
     assert!(wrong[0].message.contains("Zaqar"), "{wrong:?}");
 
-    let made = expect_done(create(&provider, &call, RENEWED, &no_properties).await);
-    let url = made.reference_id.as_deref().unwrap();
+    let created = expect_done(create(&provider, &call, RENEWED, &no_properties).await);
+    let url = created.reference_id.as_deref().unwrap();
     assert!(
         url.starts_with("https://anneal.test:7400/v1/signal/signal_17_"),
         "{url}"
     );
-    let renewed = update(&provider, &call, RENEWED, &made, &no_properties).await;
+    let renewed = update(&provider, &call, RENEWED, &created, &no_properties).await;
     assert!(
         matches!(renewed, Ok(Applied::NeedsReplace { .. })),
         "{renewed:?}"
@@ -88,16 +88,20 @@ async fn condition_waits_for_count_and_fails_on_failure_signal() {
     let call = host.call("1", 10);
     let wanted = values(json!({"handle": "h", "timeout": "60", "count": 2}));
     let begun = create(&provider, &call, CONDITION, &wanted).await;
-    let Ok(Applied::Waits { made, longest }) = begun else {
+    let Ok(Applied::Waits {
+        made: object,
+        longest,
+    }) = begun
+    else {
         panic!("{begun:?}");
     };
     assert_eq!(longest, Some(Duration::from_secs(60)));
     let target = (&provider, &call);
 
     let one = [signal(11, json!({"data": "a"}))];
-    let waits = deliver_signals(target, &made, &wanted, &one, false).await;
+    let waits = deliver_signals(target, &object, &wanted, &one, false).await;
     assert!(matches!(waits, Ok(Applied::Waits { .. })), "{waits:?}");
-    let late = deliver_signals(target, &made, &wanted, &one, true)
+    let late = deliver_signals(target, &object, &wanted, &one, true)
         .await
         .unwrap_err();
     assert_eq!(
@@ -106,21 +110,21 @@ async fn condition_waits_for_count_and_fails_on_failure_signal() {
     );
 
     let two = [one[0].clone(), signal(12, json!({"status": "SUCCESS"}))];
-    let ready = expect_done(deliver_signals(target, &made, &wanted, &two, true).await);
+    let ready = expect_done(deliver_signals(target, &object, &wanted, &two, true).await);
     assert_eq!(ready.attributes["data"], r#"{"11":"a","12":null}"#);
 
     let bad = [signal(
         13,
         json!({"status": "FAILURE", "reason": "no disk"}),
     )];
-    let failed = deliver_signals(target, &made, &wanted, &bad, false)
+    let failed = deliver_signals(target, &object, &wanted, &bad, false)
         .await
         .unwrap_err();
     assert_eq!(failed.message, "Signalled as failed: no disk");
     // Retry the failed wait condition. Success signals from before the retry still count, but the
     // old failure signal must not fail the retry.
     let later = host.call("1", 20);
-    let retried = update(&provider, &later, CONDITION, &made, &wanted).await;
+    let retried = update(&provider, &later, CONDITION, &object, &wanted).await;
     let Ok(Applied::Waits { made: retried, .. }) = retried else {
         panic!("{retried:?}");
     };

@@ -79,11 +79,11 @@ pub(super) fn packages(folder: &Path, source: &Address) -> Result<Vec<Package>, 
 /// Lists the archives and executables located directly in `folder`, such as manual downloads or
 /// local builds. `folder` may also be a single file.
 ///
-/// An executable without a version in its name is assumed to have the version `asked`.
+/// An executable without a version in its name is assumed to have the version `requested_version`.
 pub(super) fn loose_packages(
     folder: &Path,
     source: &Address,
-    asked: Option<&Version>,
+    requested_version: Option<&Version>,
 ) -> Result<Vec<Package>, Error> {
     let files = match folder.is_file() {
         true => vec![folder.to_owned()],
@@ -102,7 +102,7 @@ pub(super) fn loose_packages(
                 form,
             });
         } else if is_program_name(name, source) && !name.ends_with(".zip") {
-            let version = program_version(name, source).or_else(|| asked.cloned());
+            let version = program_version(name, source).or_else(|| requested_version.cloned());
             let version = version.ok_or_else(|| {
                 let message = format!(
                     "cannot determine the version from the file name {}",

@@ -85,8 +85,8 @@ mod tests {
         let mut planned = prior.entries().clone();
         planned.insert("b".into(), Value::string("2"));
         planned.insert("c".into(), Value::dynamic());
-        let asked = ["a", "b", "b", "c", "password", "nothing"].map(path);
-        let changed = replacement_paths(&schema, &prior, &Value::object(planned), &asked);
+        let requested_paths = ["a", "b", "b", "c", "password", "nothing"].map(path);
+        let changed = replacement_paths(&schema, &prior, &Value::object(planned), &requested_paths);
         assert_eq!(changed, ["b", "c", "password"].map(PropertyPath::property));
     }
 }

@@ -21,8 +21,8 @@ use tokio::sync::watch;
 use tonic::{Request, Status};
 
 use super::call_files::{CallFiles, TEMP_PREFIX};
+use super::layout::{SupervisorDir, connect_supervisor, create_private_dir};
 use super::message::{CallRecord, KeyRequest, OutcomeResponse, State};
-use super::place::{SupervisorDir, connect_supervisor, create_private_dir};
 use super::serve::unavailable_status;
 use crate::connection::call;
 use crate::digest::digest;

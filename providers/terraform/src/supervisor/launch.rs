@@ -11,8 +11,8 @@ use std::time::{Duration, Instant};
 use anneal_provider::HostLock;
 use rustix::process::setsid;
 
+use super::layout::{SupervisorDir, connect_supervisor};
 use super::message::PluginSpec;
-use super::place::{SupervisorDir, connect_supervisor};
 use super::serve::serve;
 use crate::supervisor::SUPERVISE_SUBCOMMAND;
 

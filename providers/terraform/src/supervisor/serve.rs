@@ -24,11 +24,11 @@ use tonic::{Code, Request, Response, Status};
 
 use super::busy::{ActivityCounter, connections};
 use super::calls::{CallProgress, CallStore, wait_until_finished};
+use super::layout::{ShortPath, SupervisorDir, create_private_dir};
 use super::message::{
     CallRecord, GONE, IS_RECORD, KEY, KeyRequest, PluginSpec, REALM, StartRequest, StartResponse,
     State,
 };
-use super::place::{ShortPath, SupervisorDir, create_private_dir};
 use super::plugin::{AUTH_FAILURES_MAX, Plugin, PluginGuard, RETIRING_MAX};
 use super::process::PluginProcess;
 use super::start_error::{StartError, StartProblem};

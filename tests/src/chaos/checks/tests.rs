@@ -33,7 +33,7 @@ fn operation_at(called_ns: u64, did: ClientAction) -> ClientOperation {
     }
 }
 
-fn changed(called_ns: u64, asked: StackRequest, revision: u64, index: u64) -> ClientOperation {
+fn changed(called_ns: u64, request: StackRequest, revision: u64, index: u64) -> ClientOperation {
     let outcome = Outcome::Ok {
         stack_id: 7,
         revision,
@@ -41,7 +41,7 @@ fn changed(called_ns: u64, asked: StackRequest, revision: u64, index: u64) -> Cl
         index,
     };
     let changed = ClientAction::Changed {
-        asked,
+        asked: request,
         base: None,
         outcome,
     };

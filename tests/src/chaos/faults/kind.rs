@@ -6,7 +6,7 @@
 use std::{borrow::Cow, fmt, pin::Pin, sync::Arc, time::Duration};
 
 use super::{
-    super::run::Run, Failure, builds, clock, copies, credentials, disasters, disks, hand, lies,
+    super::run::Run, Failure, builds, clock, copies, credentials, disasters, disks, drift, lies,
     members, network, openstack, operator, points, processes,
 };
 
@@ -102,7 +102,7 @@ impl fmt::Debug for FaultKind {
 pub fn all() -> Vec<FaultKind> {
     [
         processes::kinds(),
-        hand::kinds(),
+        drift::kinds(),
         members::kinds(),
         network::kinds(),
         points::kinds(),

@@ -9,7 +9,7 @@ mod copies;
 mod credentials;
 mod disasters;
 mod disks;
-mod hand;
+mod drift;
 mod kind;
 mod lies;
 mod members;

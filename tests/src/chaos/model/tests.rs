@@ -50,18 +50,18 @@ fn at(called_ns: u64, returned_ns: u64, did: ClientAction) -> Entry<ClientOperat
     }
 }
 
-fn asked(called_ns: u64, asked: StackRequest, outcome: Outcome) -> Entry<ClientOperation> {
-    on(called_ns, asked, None, outcome)
+fn change_entry(called_ns: u64, request: StackRequest, outcome: Outcome) -> Entry<ClientOperation> {
+    on(called_ns, request, None, outcome)
 }
 
 fn on(
     called_ns: u64,
-    asked: StackRequest,
+    request: StackRequest,
     base: Option<u64>,
     outcome: Outcome,
 ) -> Entry<ClientOperation> {
     let did = ClientAction::Changed {
-        asked,
+        asked: request,
         base,
         outcome,
     };
@@ -91,7 +91,7 @@ fn is_legal(history: &[Entry<ClientOperation>]) -> bool {
 }
 
 fn created() -> Entry<ClientOperation> {
-    asked(0, StackRequest::Create(content(1)), ok(7, 1, true))
+    change_entry(0, StackRequest::Create(content(1)), ok(7, 1, true))
 }
 
 fn unknown() -> Outcome {
@@ -102,15 +102,15 @@ fn unknown() -> Outcome {
 fn create_update_rollback_and_delete_are_legal() {
     let history = [
         created(),
-        asked(
+        change_entry(
             10,
             StackRequest::Create(content(2)),
             refused("stack_exists"),
         ),
-        asked(20, StackRequest::Up(content(3)), ok(7, 2, true)),
-        asked(30, StackRequest::Up(content(3)), ok(7, 2, false)),
+        change_entry(20, StackRequest::Up(content(3)), ok(7, 2, true)),
+        change_entry(30, StackRequest::Up(content(3)), ok(7, 2, false)),
         read(40, 3),
-        asked(
+        change_entry(
             50,
             StackRequest::Rollback {
                 to: 1,
@@ -119,21 +119,21 @@ fn create_update_rollback_and_delete_are_legal() {
             ok(7, 3, true),
         ),
         read(60, 1),
-        asked(70, StackRequest::Pause, ok(7, 3, true)),
+        change_entry(70, StackRequest::Pause, ok(7, 3, true)),
         shown(80, 7, 3, "paused"),
-        asked(90, StackRequest::Resume, ok(7, 3, true)),
-        asked(100, StackRequest::Delete, ok(7, 4, true)),
+        change_entry(90, StackRequest::Resume, ok(7, 3, true)),
+        change_entry(100, StackRequest::Delete, ok(7, 4, true)),
         shown(110, 7, 4, "deleting"),
         at(120, 125, ClientAction::Shown(None)),
-        asked(130, StackRequest::Delete, refused("stack_not_found")),
-        asked(140, StackRequest::Up(content(9)), ok(11, 1, true)),
+        change_entry(130, StackRequest::Delete, refused("stack_not_found")),
+        change_entry(140, StackRequest::Up(content(9)), ok(11, 1, true)),
     ];
     assert!(is_legal(&history));
 }
 
 #[test]
 fn stale_or_premature_read_is_illegal() {
-    let changed = asked(20, StackRequest::Up(content(3)), ok(7, 2, true));
+    let changed = change_entry(20, StackRequest::Up(content(3)), ok(7, 2, true));
     assert!(!is_legal(&[
         created(),
         changed.clone(),
@@ -176,7 +176,7 @@ fn lost_update_is_illegal() {
     );
     let deleted = [
         created(),
-        asked(10, StackRequest::Delete, ok(7, 2, true)),
+        change_entry(10, StackRequest::Delete, ok(7, 2, true)),
         on(
             20,
             StackRequest::Patch(Patch::default()),
@@ -196,8 +196,8 @@ fn lost_update_is_illegal() {
     };
     let overwritten = [
         created(),
-        asked(10, patch(5), ok(7, 2, true)),
-        asked(20, patch(6), ok(7, 3, true)),
+        change_entry(10, patch(5), ok(7, 2, true)),
+        change_entry(20, patch(6), ok(7, 3, true)),
         read(30, 5),
     ];
     assert!(!is_legal(&overwritten));
@@ -207,9 +207,9 @@ fn lost_update_is_illegal() {
 fn unknown_change_takes_effect_at_most_once() {
     let late = [
         created(),
-        asked(10, StackRequest::Up(content(2)), unknown()),
+        change_entry(10, StackRequest::Up(content(2)), unknown()),
         shown(20, 7, 1, "converged"),
-        asked(30, StackRequest::Up(content(3)), ok(7, 2, true)),
+        change_entry(30, StackRequest::Up(content(3)), ok(7, 2, true)),
         read(40, 2),
     ];
     assert!(is_legal(&late));
@@ -224,7 +224,7 @@ fn unknown_change_takes_effect_at_most_once() {
 
 #[test]
 fn stack_from_unknown_create_keeps_first_observed_id() {
-    let create = asked(0, StackRequest::Create(content(1)), unknown());
+    let create = change_entry(0, StackRequest::Create(content(1)), unknown());
     assert!(is_legal(&[
         create.clone(),
         shown(10, 7, 1, "converged"),
@@ -241,7 +241,7 @@ fn stack_from_unknown_create_keeps_first_observed_id() {
 fn deleted_stack_does_not_reappear() {
     let history = [
         created(),
-        asked(10, StackRequest::Delete, ok(7, 2, true)),
+        change_entry(10, StackRequest::Delete, ok(7, 2, true)),
         at(20, 25, ClientAction::Shown(None)),
         shown(30, 7, 2, "deleting"),
     ];

@@ -104,13 +104,13 @@ impl Settings {
         }
         // Keep the upgrade and downgrade faults even if `only` does not list them. They are
         // possible only when the run uses the previous release, and are the purpose of such a run.
-        let asked = |kind: &FaultKind| {
+        let is_selected = |kind: &FaultKind| {
             kind.needs().contains(&Requirement::Released)
                 || self.only.iter().any(|name| kind.name() == name)
         };
         Ok(possible
             .into_iter()
-            .filter(|kind| self.only.is_empty() || asked(kind))
+            .filter(|kind| self.only.is_empty() || is_selected(kind))
             .collect())
     }
 

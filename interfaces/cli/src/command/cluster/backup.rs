@@ -6,7 +6,9 @@ use std::time::Duration;
 
 use anneal_client::Client;
 use anneal_node::backup;
-use anneal_node::member::{self, Config, KeptCredentials, KeySource, LISTEN, RebootstrapSummary};
+use anneal_node::member::{
+    self, Config, KeySource, LISTEN, RebootstrapSummary, RetainedCredentials,
+};
 use clap::Args;
 use serde::Serialize;
 use tokio::io::AsyncWriteExt;
@@ -224,7 +226,7 @@ impl Inspect {
 impl Restore {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
         let config = self.key.config(&self.data_dir);
-        let kept = KeptCredentials {
+        let kept = RetainedCredentials {
             all_tokens: self.keep_tokens,
             token_ids: self.keep_token,
             certificates: !self.revoke_certificates,

@@ -13,7 +13,7 @@ use anneal_definition::{
 use serde_json::Value as Json;
 
 use super::cycle::{depth_error, include_cycle};
-use super::group::Surroundings;
+use super::group::GroupContext;
 use super::join::{self, CompositeContents, ExpandedComposite, references_in};
 use super::known::{check_deferred_count, keep_group_state};
 use super::reuse::Outputs;
@@ -89,7 +89,7 @@ pub(super) struct Composite<'t> {
     pub(super) depends_on: BTreeSet<String>,
     pub(super) meta: Arc<Meta>,
     pub(super) update_policy: Json,
-    pub(super) surroundings: Surroundings,
+    pub(super) group_context: GroupContext,
 }
 
 impl<'a> ResourceCompiler<'a, '_> {
@@ -120,11 +120,11 @@ impl<'a> ResourceCompiler<'a, '_> {
             depends_on: spec.depends_on,
             meta: spec.meta,
             update_policy: spec.update_policy,
-            surroundings: Surroundings::default(),
+            group_context: GroupContext::default(),
         };
         if let CompositeKind::Group(group) = nest {
-            composite.surroundings =
-                self.surroundings(*group, &spec.properties, &composite, scope, expanded);
+            composite.group_context =
+                self.group_context(*group, &spec.properties, &composite, scope, expanded);
         }
         let mut uses = spec.uses;
         if let Some(reference) = &composite.meta.external_id {

@@ -96,7 +96,7 @@ pub(super) struct PreviousGroup<'k> {
     pub(super) deployed: Option<&'k dyn DeployedGroups>,
     /// Maximum number of members that fit within the resource limit.
     pub(super) max_members: usize,
-    pub(super) surroundings: &'k Surroundings,
+    pub(super) group_context: &'k GroupContext,
 }
 
 impl PreviousGroup<'_> {
@@ -113,7 +113,7 @@ impl PreviousGroup<'_> {
 /// Information from the rest of the stack that is needed to expand a group, such as its launch
 /// configuration. Fields that this kind of group does not use keep their defaults.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Surroundings {
+pub(super) struct GroupContext {
     /// Whether the stack contains any group besides the group being expanded.
     pub(super) has_peers: bool,
     /// Digest of the resources that a deployment group references, such as its software config. A

@@ -14,7 +14,7 @@ use super::batches::BatchDependency;
 use super::cost::{member_bytes, member_count};
 use super::expand::{Composite, ExpandedResources};
 use super::group::{
-    Group, Member, Members, PreviousGroup, REMOVAL_POLICIES, SERVERS, Surroundings, adopted_servers,
+    Group, GroupContext, Member, Members, PreviousGroup, REMOVAL_POLICIES, SERVERS, adopted_servers,
 };
 use super::join::{CompositeContents, references_in};
 use super::reuse::{BlockKey, Outputs, member_runs};
@@ -99,7 +99,7 @@ impl ResourceCompiler<'_, '_> {
         let state = state.filter(|state| state.get(PENDING).is_none());
         let before = PreviousGroup {
             state,
-            surroundings: &composite.surroundings,
+            group_context: &composite.group_context,
             path: &path,
             deployed: self.context.deployed.groups,
             max_members: scope
@@ -111,7 +111,7 @@ impl ResourceCompiler<'_, '_> {
         // costs nothing, because `group.members` rejects that count without allocating.
         let count = member_count(properties, self.context.previous, &composite.name);
         let count = if count > before.max_members { 0 } else { count };
-        let config = composite.surroundings.launch_config.iter();
+        let config = composite.group_context.launch_config.iter();
         let config = config.flat_map(|it| it.properties.values().chain([&it.metadata]));
         let each = member_bytes(properties) + config.map(Value::weight).sum::<usize>();
         let bytes = count.saturating_mul(each);
@@ -256,9 +256,9 @@ impl ResourceCompiler<'_, '_> {
                     depends_on,
                     meta,
                     update_policy: Json::Null,
-                    surroundings: Surroundings {
+                    group_context: GroupContext {
                         has_peers: true,
-                        ..Surroundings::default()
+                        ..GroupContext::default()
                     },
                 };
                 let mut scope = scope;

@@ -12,7 +12,7 @@ use anneal_definition::{CompiledResource, Definition, ParameterValues};
 use super::CompositeKind;
 use super::batches::short_digest;
 use super::expand::{Composite, ExpandedResources};
-use super::group::{Group, LAUNCH_CONFIG, Member, SERVERS, Surroundings};
+use super::group::{Group, GroupContext, LAUNCH_CONFIG, Member, SERVERS};
 use super::join::references_in;
 use crate::compile::fold::{Neighbour, Scope};
 use crate::compile::resource::ResourceCompiler;
@@ -25,15 +25,15 @@ const INPUTS_BYTES: usize = 8;
 impl ResourceCompiler<'_, '_> {
     /// Collects the information about the rest of the stack that is needed to expand the group
     /// `composite`, such as its launch configuration.
-    pub(super) fn surroundings(
+    pub(super) fn group_context(
         &self,
         group: Group,
         properties: &Entries,
         composite: &Composite<'_>,
         scope: Scope<'_>,
         expanded: &mut ExpandedResources,
-    ) -> Surroundings {
-        let mut found = Surroundings::default();
+    ) -> GroupContext {
+        let mut found = GroupContext::default();
         if group == Group::AutoScaling || group.has_launch_config() {
             let (own, _) = self.stored_state(GROUP_STATE_PREFIX, &composite.name);
             let stored = self.context.previous;

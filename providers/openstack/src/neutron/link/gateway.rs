@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::{ROUTERS, already_linked, id_of, link, require_link_properties, with_id};
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
-use crate::cloud::find::Named;
+use crate::cloud::find::ReferenceKind;
 use crate::flow::{link_id, names_only};
 use crate::object::descriptor::{Field, TypeDescriptor};
 use crate::object::{Call, Leftovers, ObjectRecord, ResourceType};
@@ -17,8 +17,8 @@ const GATEWAY: TypeDescriptor = link(
     "OS::Neutron::RouterGateway",
     ROUTERS,
     &[
-        Field::id_of("router_id", "router_id", Named::Router),
-        Field::id_of("network", "network_id", Named::Network),
+        Field::id_of("router_id", "router_id", ReferenceKind::Router),
+        Field::id_of("network", "network_id", ReferenceKind::Network),
     ],
 );
 
@@ -57,15 +57,15 @@ impl ResourceType for RouterGateway {
     }
 
     async fn create(&self, call: &Call<'_>, properties: &Values) -> Result<Value, Failure> {
-        let router = id_of(call, properties, "router_id", Named::Router).await?;
-        let network = id_of(call, properties, "network", Named::Network).await?;
+        let router = id_of(call, properties, "router_id", ReferenceKind::Router).await?;
+        let network = id_of(call, properties, "network", ReferenceKind::Network).await?;
         let before = call
             .cloud
             .read(&ROUTERS, &router)
             .await?
             .unwrap_or_default();
         let existing = before["external_gateway_info"]["network_id"].as_str();
-        let made = match existing.map(str::to_owned) {
+        let linked_router = match existing.map(str::to_owned) {
             Some(existing) if existing == network => before,
             Some(other) => {
                 return Err(already_linked(format!(
@@ -75,7 +75,7 @@ impl ResourceType for RouterGateway {
             }
             None => Self::put(call, &router, json!({ "network_id": network })).await?,
         };
-        Ok(with_id(made, format!("{router}:{network}")))
+        Ok(with_id(linked_router, format!("{router}:{network}")))
     }
 
     async fn delete(
@@ -108,8 +108,8 @@ impl ResourceType for RouterGateway {
         properties: Option<&Values>,
     ) -> Result<Option<String>, Failure> {
         let properties = require_link_properties(properties)?;
-        let router = id_of(call, properties, "router_id", Named::Router).await?;
-        let network = id_of(call, properties, "network", Named::Network).await?;
+        let router = id_of(call, properties, "router_id", ReferenceKind::Router).await?;
+        let network = id_of(call, properties, "network", ReferenceKind::Network).await?;
         let id = format!("{router}:{network}");
         Ok(self.read(call, &id).await?.map(|_| id))
     }

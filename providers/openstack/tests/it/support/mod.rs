@@ -153,21 +153,21 @@ impl Cloud {
         type_name: &str,
         properties: &Value,
     ) -> ObjectState {
-        let made = self.try_create(name, type_name, properties).await;
-        made.unwrap_or_else(|failure| panic!("{name}: {failure}"))
+        let created = self.try_create(name, type_name, properties).await;
+        created.unwrap_or_else(|failure| panic!("{name}: {failure}"))
     }
 
     pub(crate) async fn update(
         &self,
         name: &str,
         type_name: &str,
-        made: &ObjectState,
+        object: &ObjectState,
         properties: &Value,
     ) -> Applied {
         let properties = values(properties);
         let request = ApplyRequest::Update {
             type_name,
-            prior: prior(made),
+            prior: prior(object),
             properties: &properties,
             heard: None,
         };
@@ -175,10 +175,10 @@ impl Cloud {
         applied.unwrap_or_else(|failure| panic!("{name}: {failure}"))
     }
 
-    pub(crate) async fn delete(&self, name: &str, type_name: &str, made: &ObjectState) {
+    pub(crate) async fn delete(&self, name: &str, type_name: &str, object: &ObjectState) {
         let request = ApplyRequest::Delete {
             type_name,
-            prior: prior(made),
+            prior: prior(object),
             half_made: false,
         };
         let applied = self.provider.apply(&self.call(name), request).await;
@@ -188,10 +188,10 @@ impl Cloud {
         }
     }
 
-    pub(crate) async fn read(&self, name: &str, type_name: &str, made: &ObjectState) -> Observed {
+    pub(crate) async fn read(&self, name: &str, type_name: &str, object: &ObjectState) -> Observed {
         let request = ReadRequest {
             type_name,
-            prior: prior(made),
+            prior: prior(object),
             aim: None,
         };
         let read = self.provider.read(&self.call(name), request).await;
@@ -219,10 +219,10 @@ pub(crate) struct Fixtures<'a> {
 
 impl<'a> Fixtures<'a> {
     pub(crate) fn new(cloud: &'a Cloud) -> Self {
-        let made = Vec::new();
+        let objects = Vec::new();
         Self {
             cloud,
-            created: made,
+            created: objects,
         }
     }
 
@@ -233,9 +233,9 @@ impl<'a> Fixtures<'a> {
         type_name: &'static str,
         properties: Value,
     ) -> String {
-        let made = self.cloud.create(name, type_name, &properties).await;
-        let id = made.physical_id.clone();
-        self.created.push((name, type_name, made));
+        let created = self.cloud.create(name, type_name, &properties).await;
+        let id = created.physical_id.clone();
+        self.created.push((name, type_name, created));
         id
     }
 
@@ -250,8 +250,8 @@ impl<'a> Fixtures<'a> {
     /// Deletes the resources in reverse order. Panics if a leaked object still depends on any of
     /// them.
     pub(crate) async fn clear(self) {
-        for (name, type_name, made) in self.created.iter().rev() {
-            self.cloud.delete(name, type_name, made).await;
+        for (name, type_name, object) in self.created.iter().rev() {
+            self.cloud.delete(name, type_name, object).await;
         }
     }
 }
@@ -279,18 +279,18 @@ pub(crate) fn values(value: &Value) -> Values {
         .clone()
 }
 
-pub(crate) fn prior(made: &ObjectState) -> Prior<'_> {
+pub(crate) fn prior(object: &ObjectState) -> Prior<'_> {
     Prior {
         properties: None,
-        attributes: Some(&made.attributes),
-        physical_id: Some(&made.physical_id),
-        private: &made.private,
+        attributes: Some(&object.attributes),
+        physical_id: Some(&object.physical_id),
+        private: &object.private,
     }
 }
 
 pub(crate) fn done(applied: Applied) -> ObjectState {
     match applied {
-        Applied::Done(made) => made,
+        Applied::Done(object) => object,
         other => panic!("expected `Applied::Done`, got {other:?}"),
     }
 }

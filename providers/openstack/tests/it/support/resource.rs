@@ -112,9 +112,10 @@ impl<'a> Resource<'a> {
     /// Updates the cloud object in place to match the properties in `self.declared`.
     pub(crate) async fn update(&mut self) {
         let updated = self.try_update().await;
-        let made = done(updated.unwrap_or_else(|failure| panic!("{}: {failure}", self.type_name)));
-        assert_eq!(made.physical_id, self.made.physical_id);
-        self.made = made;
+        let object =
+            done(updated.unwrap_or_else(|failure| panic!("{}: {failure}", self.type_name)));
+        assert_eq!(object.physical_id, self.made.physical_id);
+        self.made = object;
         self.applied = Some(values(&self.declared));
     }
 

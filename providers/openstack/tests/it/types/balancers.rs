@@ -107,7 +107,9 @@ async fn load_balancer_resources_lifecycle() {
         json!({ "pool": 70_001 }),
         json!({ "project": "admin" }),
     );
-    let made = quota.create_and_update(&cloud).await;
-    cloud.delete(quota.type_name, quota.type_name, &made).await;
+    let object = quota.create_and_update(&cloud).await;
+    cloud
+        .delete(quota.type_name, quota.type_name, &object)
+        .await;
     fixtures.clear().await;
 }

@@ -72,9 +72,9 @@ async fn identity_and_role_assignment_lifecycle() {
             json!({ "joined": granted(&on_project) }),
             json!({}),
         );
-        let made = roles.create_and_update(&cloud).await;
-        cloud.delete(type_name, type_name, &made).await;
-        let left = found(cloud.read(type_name, type_name, &made).await);
+        let object = roles.create_and_update(&cloud).await;
+        cloud.delete(type_name, type_name, &object).await;
+        let left = found(cloud.read(type_name, type_name, &object).await);
         assert_eq!(
             format_differences(&left).len(),
             1,

@@ -152,7 +152,7 @@ async fn lost_create_is_found_and_not_duplicated() {
         let existing = match failure.verdict {
             // This failure carries the ID of the partially created object, so the test need not
             // probe for the object.
-            FailureEffect::LeftBehind(made) => *made,
+            FailureEffect::LeftBehind(object) => *object,
             FailureEffect::Unknown => found(cloud.probe(&name, type_name, &properties).await).made,
             verdict => panic!("{type_name}: {verdict:?}"),
         };

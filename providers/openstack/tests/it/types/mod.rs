@@ -58,26 +58,26 @@ impl Lifecycle {
     /// Creates and updates the resource, checking each step, but does not delete it.
     async fn create_and_update(&self, cloud: &Cloud) -> ObjectState {
         let (name, type_name) = (self.type_name, self.type_name);
-        let made = cloud.create(name, type_name, &self.initial).await;
-        let read = found(cloud.read(name, type_name, &made).await);
+        let object = cloud.create(name, type_name, &self.initial).await;
+        let read = found(cloud.read(name, type_name, &object).await);
         assert_eq!(
             format_differences(&read),
             Vec::<String>::new(),
             "{name} should have no drift"
         );
-        let again = done(cloud.update(name, type_name, &made, &self.initial).await);
+        let again = done(cloud.update(name, type_name, &object, &self.initial).await);
         assert_eq!(
-            again.physical_id, made.physical_id,
+            again.physical_id, object.physical_id,
             "{name} should keep its physical ID"
         );
 
         let changed = with(&self.initial, &self.changed);
-        let made = done(cloud.update(name, type_name, &again, &changed).await);
+        let object = done(cloud.update(name, type_name, &again, &changed).await);
         assert_eq!(
-            made.physical_id, again.physical_id,
+            object.physical_id, again.physical_id,
             "{name} should be updated in place"
         );
-        let read = found(cloud.read(name, type_name, &made).await);
+        let read = found(cloud.read(name, type_name, &object).await);
         assert_eq!(
             format_differences(&read),
             Vec::<String>::new(),
@@ -91,31 +91,31 @@ impl Lifecycle {
 
         if self.replaced != json!({}) {
             let other = with(&changed, &self.replaced);
-            let replaced = cloud.update(name, type_name, &made, &other).await;
+            let replaced = cloud.update(name, type_name, &object, &other).await;
             assert!(
                 matches!(replaced, Applied::NeedsReplace { .. }),
                 "{name}: {replaced:?}"
             );
         }
-        made
+        object
     }
 
     /// Runs the whole lifecycle, including deletion.
     async fn run(&self, cloud: &Cloud) {
-        let made = self.create_and_update(cloud).await;
-        self.delete(cloud, &made).await;
+        let object = self.create_and_update(cloud).await;
+        self.delete(cloud, &object).await;
     }
 
-    async fn delete(&self, cloud: &Cloud, made: &ObjectState) {
+    async fn delete(&self, cloud: &Cloud, object: &ObjectState) {
         let (name, type_name) = (self.type_name, self.type_name);
-        cloud.delete(name, type_name, made).await;
-        let read = cloud.read(name, type_name, made).await;
+        cloud.delete(name, type_name, object).await;
+        let read = cloud.read(name, type_name, object).await;
         assert!(
             matches!(read, Observed::Absent { .. }),
             "{name} should be deleted"
         );
         // Deleting an absent object must succeed.
-        cloud.delete(name, type_name, made).await;
+        cloud.delete(name, type_name, object).await;
     }
 }
 

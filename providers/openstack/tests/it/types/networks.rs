@@ -47,8 +47,10 @@ async fn address_scope_subnet_pool_rbac_and_quota_lifecycle() {
         json!({ "network": 70_002, "port": 70_001 }),
         json!({ "project": "admin" }),
     );
-    let made = quota.create_and_update(&cloud).await;
-    cloud.delete(quota.type_name, quota.type_name, &made).await;
+    let object = quota.create_and_update(&cloud).await;
+    cloud
+        .delete(quota.type_name, quota.type_name, &object)
+        .await;
     fixtures.clear().await;
 }
 
@@ -64,8 +66,8 @@ async fn qos_policy_and_rules_lifecycle() {
         json!({ "name": "slow" }),
         json!({ "tenant_id": "someone" }),
     );
-    let made = policy.create_and_update(&cloud).await;
-    let of = |rule: Value| with(&rule, &json!({ "policy": made.physical_id }));
+    let object = policy.create_and_update(&cloud).await;
+    let of = |rule: Value| with(&rule, &json!({ "policy": object.physical_id }));
     let other = || json!({ "policy": UNKNOWN_ID });
     for rule in [
         lifecycle(
@@ -99,7 +101,7 @@ async fn qos_policy_and_rules_lifecycle() {
     ] {
         rule.run(&cloud).await;
     }
-    policy.delete(&cloud, &made).await;
+    policy.delete(&cloud, &object).await;
 }
 
 #[tokio::test]
@@ -206,11 +208,15 @@ async fn extra_routes_lifecycle() {
         json!({ "joined": { "10.85.0.0/24 via 10.83.0.99": true, "10.86.0.0/24 via 10.83.0.99": true } }),
         json!({ "router": UNKNOWN_ID }),
     );
-    let made = routes.create_and_update(&cloud).await;
+    let object = routes.create_and_update(&cloud).await;
     cloud
-        .delete(routes.type_name, routes.type_name, &made)
+        .delete(routes.type_name, routes.type_name, &object)
         .await;
-    let left = found(cloud.read(routes.type_name, routes.type_name, &made).await);
+    let left = found(
+        cloud
+            .read(routes.type_name, routes.type_name, &object)
+            .await,
+    );
     assert_eq!(left.made.attributes["show"]["joined"], json!({}));
     fixtures.clear().await;
 }

@@ -27,21 +27,21 @@ async fn nova_floating_ip_lifecycle() {
         json!({}),
         json!({ "pool": "private" }),
     );
-    let made = address.create_and_update(&cloud).await;
+    let object = address.create_and_update(&cloud).await;
     assert_eq!(
-        made.attributes["ip"],
-        made.attributes["show"]["floating_ip_address"]
+        object.attributes["ip"],
+        object.attributes["show"]["floating_ip_address"]
     );
     lifecycle(
         "OS::Nova::FloatingIPAssociation",
-        json!({ "floating_ip": made.physical_id, "server_id": server }),
+        json!({ "floating_ip": object.physical_id, "server_id": server }),
         json!({}),
-        json!({ "floating_ip_address": made.attributes["ip"] }),
+        json!({ "floating_ip_address": object.attributes["ip"] }),
         json!({ "floating_ip": UNKNOWN_ID }),
     )
     .run(&cloud)
     .await;
-    address.delete(&cloud, &made).await;
+    address.delete(&cloud, &object).await;
     fixtures.clear().await;
 }
 
@@ -70,9 +70,9 @@ async fn nova_and_cinder_admin_types_lifecycle() {
             json!({ one: 70_002, two: 70_001 }),
             json!({ "project": "admin" }),
         );
-        let made = quota.create_and_update(&cloud).await;
-        cloud.delete(type_name, type_name, &made).await;
-        let usual = found(cloud.read(type_name, type_name, &made).await);
+        let object = quota.create_and_update(&cloud).await;
+        cloud.delete(type_name, type_name, &object).await;
+        let usual = found(cloud.read(type_name, type_name, &object).await);
         assert_eq!(
             format_differences(&usual).len(),
             2,
@@ -104,14 +104,14 @@ async fn nova_and_cinder_admin_types_lifecycle() {
         json!({ "consumer": "back-end", "specs": { "read_iops_sec": "20" } }),
         json!({ "name": "another" }),
     );
-    let made = specs.create_and_update(&cloud).await;
+    let object = specs.create_and_update(&cloud).await;
     assert_eq!(
-        made.attributes["show"]["specs"],
+        object.attributes["show"]["specs"],
         json!({ "read_iops_sec": "20" })
     );
     let joined = lifecycle(
         "OS::Cinder::QoSAssociation",
-        json!({ "qos_specs": made.physical_id, "volume_types": [gold] }),
+        json!({ "qos_specs": object.physical_id, "volume_types": [gold] }),
         json!({ "volume_types": [iron] }),
         json!({ "joined": { iron.as_str(): true } }),
         json!({ "qos_specs": UNKNOWN_ID }),
@@ -124,7 +124,7 @@ async fn nova_and_cinder_admin_types_lifecycle() {
     cloud
         .delete(joined.type_name, joined.type_name, &association)
         .await;
-    specs.delete(&cloud, &made).await;
+    specs.delete(&cloud, &object).await;
     fixtures.clear().await;
 }
 

@@ -84,13 +84,13 @@ pub(crate) fn values(value: Value) -> Values {
     value.as_object().unwrap().clone()
 }
 
-/// Returns the prior state that the state machine would store for `made`.
-pub(crate) fn prior(made: &ObjectState) -> Prior<'_> {
+/// Returns the prior state that the state machine would store for `object`.
+pub(crate) fn prior(object: &ObjectState) -> Prior<'_> {
     Prior {
         properties: None,
-        attributes: Some(&made.attributes),
-        physical_id: Some(&made.physical_id),
-        private: &made.private,
+        attributes: Some(&object.attributes),
+        physical_id: Some(&object.physical_id),
+        private: &object.private,
     }
 }
 
@@ -115,7 +115,7 @@ pub(crate) async fn update(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
-    made: &ObjectState,
+    object: &ObjectState,
     properties: &Values,
 ) -> Result<Applied, Failure> {
     provider
@@ -123,7 +123,7 @@ pub(crate) async fn update(
             &call.ctx,
             ApplyRequest::Update {
                 type_name,
-                prior: prior(made),
+                prior: prior(object),
                 properties,
                 heard: None,
             },
@@ -135,14 +135,14 @@ pub(crate) async fn delete(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
-    made: &ObjectState,
+    object: &ObjectState,
 ) -> Result<Applied, Failure> {
     provider
         .apply(
             &call.ctx,
             ApplyRequest::Delete {
                 type_name,
-                prior: prior(made),
+                prior: prior(object),
                 half_made: false,
             },
         )
@@ -153,14 +153,14 @@ pub(crate) async fn read(
     provider: &dyn Provider,
     call: &Call,
     type_name: &str,
-    made: &ObjectState,
+    object: &ObjectState,
 ) -> Observed {
     provider
         .read(
             &call.ctx,
             ReadRequest {
                 type_name,
-                prior: prior(made),
+                prior: prior(object),
                 aim: None,
             },
         )
@@ -216,7 +216,7 @@ pub(crate) async fn log_tail(
 
 pub(crate) fn expect_done(applied: Result<Applied, Failure>) -> ObjectState {
     match applied.unwrap() {
-        Applied::Done(made) => made,
+        Applied::Done(object) => object,
         other => panic!("expected `Done`, got {other:?}"),
     }
 }

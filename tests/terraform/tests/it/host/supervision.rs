@@ -149,12 +149,12 @@ async fn provider_is_restarted_and_reconfigured_after_crash() {
         message
     );
 
-    let asked = ReadResourceRequest {
+    let read_request = ReadResourceRequest {
         type_name: "rehearsal_thing".to_owned(),
         current_state: Some(types.thing(&json!({"name": "crashing", "id": "o2"}))),
         ..ReadResourceRequest::default()
     };
-    let read = client.read(&asked);
+    let read = client.read(&read_request);
     let read = read.await.unwrap();
     assert_eq!(
         read.diagnostics,

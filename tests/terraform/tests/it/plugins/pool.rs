@@ -3,7 +3,7 @@
 use std::path::Path;
 use std::time::Duration;
 
-use anneal_hcl_host::providers::{PluginPool, PoolLimits, StoredPrograms};
+use anneal_hcl_host::providers::{PluginPool, PoolLimits, StoredPluginBuilds};
 use anneal_terraform::install::{ProviderSources, installed};
 use anneal_test_support::{TEST_TIMEOUT, eventually};
 
@@ -15,7 +15,7 @@ use crate::host::kill;
 fn plan(pool: &PluginPool, workspace: &Workspace, region: &str) -> u32 {
     let plugins = pool.plugins(
         &requirements(""),
-        &StoredPrograms::new(),
+        &StoredPluginBuilds::new(),
         &workspace.options(),
     );
     let plugins = plugins.unwrap();

@@ -281,7 +281,7 @@ pub(super) fn members(
 fn is_replaced(zones: Option<&str>, before: &PreviousGroup<'_>) -> GroupResult<bool> {
     let stored = before.state.and_then(|state| state[ZONES].as_str());
     let is_changed = zones.zip(stored).is_some_and(|(new, old)| new != old);
-    if is_changed && before.surroundings.is_irreplaceable {
+    if is_changed && before.group_context.is_irreplaceable {
         let message = "changing AvailabilityZones replaces the group, which `restricted_actions` \
                        forbids; keep the zones or remove the restriction";
         return Err(("", message.into()));

@@ -62,7 +62,7 @@ pub(super) fn members(
     // start one too, but the definition usually only references the config. Include a digest of the
     // referenced resources in the definition.
     let rolled_out = Member {
-        metadata: Value::Text(previous.surroundings.inputs.clone()),
+        metadata: Value::Text(previous.group_context.inputs.clone()),
         ..member.clone()
     };
     let mut state = json!({});

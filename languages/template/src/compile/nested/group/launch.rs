@@ -56,13 +56,13 @@ pub(super) fn members(
 
 /// Builds the member definition from the launch configuration.
 fn member(properties: &Entries, previous: &PreviousGroup<'_>) -> GroupResult<Value> {
-    let Some(config) = &previous.surroundings.launch_config else {
+    let Some(config) = &previous.group_context.launch_config else {
         let message = "must reference an AWS::AutoScaling::LaunchConfiguration in the same \
                        template, with `Ref` or `get_resource`";
         return Err((LAUNCH_CONFIG, message.into()));
     };
     let mut own = config.properties.clone();
-    let name = &previous.surroundings.stack_name;
+    let name = &previous.group_context.stack_name;
     own.insert("Tags".to_owned(), tags(properties.get("Tags"), name));
     if let Some(subnets) = properties.get("VPCZoneIdentifier") {
         let (Value::List(subnets), is_secret) = subnets.unmarked() else {

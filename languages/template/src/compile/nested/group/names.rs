@@ -69,7 +69,7 @@ pub(super) fn assign(
     }
     let allows_names = allows_names == Some(true);
     let has_heat_form = has_heat_form(before);
-    let is_unique = allows_names && has_heat_form && (has_names || before.surroundings.has_peers);
+    let is_unique = allows_names && has_heat_form && (has_names || before.group_context.has_peers);
     let suffix = short_digest(before.path.as_bytes(), SUFFIX_BYTES);
     let by_position = (before.state).map_or(has_heat_form, |state| state[BY_POSITION] == true);
     let (mut names, mut selectors, mut recorded) = (Vec::new(), BTreeMap::new(), Map::new());

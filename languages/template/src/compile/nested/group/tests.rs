@@ -15,7 +15,7 @@ fn members(group: Group, properties: Json, policy: Json, state: Option<&Json>) -
         path: "g",
         deployed: None,
         max_members: 10,
-        surroundings: &Surroundings::default(),
+        group_context: &GroupContext::default(),
     };
     group.members(&properties, &policy, &before).unwrap()
 }

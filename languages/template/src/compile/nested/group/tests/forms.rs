@@ -51,7 +51,7 @@ impl Caller {
             path: "g",
             deployed: Some(self),
             max_members: 20,
-            surroundings: &Surroundings::default(),
+            group_context: &GroupContext::default(),
         };
         let found = Group::AutoScaling.members(&properties.collect(), &Json::Null, &before);
         found.unwrap()

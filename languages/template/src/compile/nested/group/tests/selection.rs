@@ -56,7 +56,7 @@ impl FakeStack {
             path: "g",
             deployed: Some(self),
             max_members: 20,
-            surroundings: &Surroundings::default(),
+            group_context: &GroupContext::default(),
         };
         group.members(&properties, &Json::Null, &before)
     }
