@@ -99,7 +99,7 @@ impl SchemaProbe<'_> {
     /// Called when a `Deserialize` implementation asks for a value of type `kind`.
     ///
     /// `Placeholder` returns the dummy `value`. Every other variant stops deserialization with
-    /// `ProbeStop::Done`, after `Kind` and `FieldNames` have recorded the requested type.
+    /// `ProbeStop::Done`, after `Kind` has recorded `kind` or `FieldNames` has set `any_property`.
     fn record_or_supply<T>(
         self,
         kind: Kind,

@@ -21,7 +21,7 @@ use crate::identity::repository_root;
 pub(crate) struct Layout<'a> {
     /// The canonical path of the root module.
     root: &'a Path,
-    /// The directories that contain the root module, other local modules, and installed packages.
+    /// The directories of the root module, the local modules outside it, and installed packages.
     directories: BTreeSet<PathBuf>,
     /// Files that must be uploaded even if an ignore rule, such as in `.terraformignore`, matches
     /// them.

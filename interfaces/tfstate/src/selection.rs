@@ -78,7 +78,7 @@ impl ImportedObject {
     }
 
     /// Returns whether `name` is a writable attribute or block, and has a non-null value in the
-    /// state.
+    /// state. Aggregates such as `tags_all` do not count as writable.
     fn is_settable(&self, name: &str) -> bool {
         let block = &self.schema.block;
         let attribute = block.attributes.get(name);

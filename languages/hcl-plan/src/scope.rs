@@ -35,7 +35,7 @@ pub(crate) struct ExpandedModule {
     pub(crate) parent: Site,
     pub(crate) item: Item,
     /// Whether an incremental plan assumes that this module instance is unchanged. If so, the plan
-    /// skips the blocks that have no effect outside the module. See `crate::interior`.
+    /// skips the pure blocks that the rest of the plan does not need. See `crate::interior`.
     pub(crate) is_omitted: bool,
 }
 

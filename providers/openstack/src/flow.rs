@@ -489,9 +489,9 @@ impl Flow<'_> {
         let Some(physical_id) = prior.physical_id else {
             return Ok(Observed::absent());
         };
-        // An update without an `ObjectRecord` targets an object that was created outside Anneal. No
-        // previously applied properties are known, so read the object by ID and compare it directly
-        // with the template.
+        // An update without an `ObjectRecord` targets an object that this instance does not manage.
+        // No previously applied properties are known, so read the object by ID and compare it
+        // directly with the template.
         if let Some(aim) = aim.filter(|aim| aim.action == ActionKind::Update && record.is_none())
             && let Some(properties) = aim.properties
         {

@@ -394,8 +394,8 @@ impl Resource<'_> {
         match self.preview(Some(&object), &planned) {
             PlannedAction::Replace { because } => {
                 self.check_replaceable(&object, &planned.config)?;
-                // Check that the replacement can be planned now, before the engine deletes the old
-                // object.
+                // The old object may be deleted first, so check now that its replacement can be
+                // planned.
                 if !self.is_moved {
                     self.plan(None, planned.config).await?;
                 }

@@ -181,7 +181,7 @@ def main() -> int:
     parser.add_argument("--real", default=os.environ.get("OS_AUTH_URL"), help="the real cloud's auth URL")
     parser.add_argument("--save", help="write the real responses to this file")
     parser.add_argument("--saved", help="take the real responses from this file instead of a cloud")
-    parser.add_argument("--scenario", action="append", help=f"run only this scenario: {', '.join(SCENARIOS)}")
+    parser.add_argument("--scenario", "--story", action="append", help=f"run only this scenario: {', '.join(SCENARIOS)}")
     arguments = parser.parse_args()
     real: Runner | Recording = Recording(arguments.saved) if arguments.saved else Runner(Cloud("the real cloud", arguments.real))
     other = Runner(Cloud("the fake", arguments.fake)) if arguments.fake else None

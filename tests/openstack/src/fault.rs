@@ -46,7 +46,8 @@ pub struct Fault {
 pub(crate) struct FaultEffects {
     pub(crate) before: Option<u16>,
     pub(crate) after: Option<u16>,
-    /// The response body to send if the fault rejects the request without executing it.
+    /// The response body to send if the fault rejects the request without executing it. `before`
+    /// holds the HTTP status.
     pub(crate) body: Option<Value>,
     pub(crate) ignores_filters: bool,
     pub(crate) page_size: Option<usize>,

@@ -355,7 +355,8 @@ fn recovery_is_rejected_while_original_cluster_is_healthy() {
         rejected.err
     );
 
-    // Restore a backup into a new data directory, and restart member 4 from that directory.
+    // Restore a backup into a new data directory, and restart the last member from that directory.
+    // The member keeps its address.
     let fresh = cluster.dir().join("restored");
     let fresh_path = fresh.to_str().expect("a UTF-8 path").to_owned();
     let restore = ["cluster", "restore", backup, "--data-dir", &fresh_path];

@@ -113,8 +113,8 @@ impl ChangeTracker {
         }
     }
 
-    /// Returns how the stack's next revision affected the tracked change, or `None` if the stack
-    /// has no newer revision.
+    /// Returns how the stack's next revision affected the tracked change, or `None` if no such
+    /// revision was seen. Ignores revisions that continue the change or can satisfy the wait.
     pub(super) fn newer_revision(&self) -> Option<&RevisionEffect> {
         self.newer_revision.as_ref()
     }

@@ -79,8 +79,8 @@ impl Linear {
 
     fn of(regex: Regex, size: usize) -> Result<Self, Exhausted> {
         // Estimate the memory for a search. For each capture group, a search stores four offsets
-        // per automaton state. Four offsets are as large as a state (`STATE_BYTES`), so each
-        // capture group costs about `size` bytes.
+        // per automaton state: a start and an end in each of two tables. Four offsets are as large
+        // as a state (`STATE_BYTES`), so each capture group costs about `size` bytes.
         let bytes = size.saturating_mul(regex.captures_len());
         budget::probe(bytes)?;
         let width = unrolled_length(regex.as_str()).min(size / STATE_BYTES);

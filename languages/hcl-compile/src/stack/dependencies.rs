@@ -127,7 +127,7 @@ impl<'a> Dependencies<'a> {
     /// Returns the names of the instances of the block `needed` that `address` must wait for. `own`
     /// is the block that declares `address`.
     ///
-    /// If both blocks are inside the same module, only that module instance counts: a resource in
+    /// Only the innermost module instance that contains both blocks counts: a resource in
     /// `module.a[0]` does not wait for resources in `module.a[1]`.
     ///
     /// If direct dependencies would add too many edges, returns a single barrier resource that

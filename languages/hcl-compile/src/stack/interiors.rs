@@ -18,7 +18,7 @@ use super::{Compiler, is_auxiliary};
 
 impl Compiler<'_> {
     /// Hashes the inputs of each module instance. If the digest is unchanged, a later incremental
-    /// plan can skip the blocks that are used only inside that module (its `Interior`).
+    /// plan can skip the module's `Interior`, provided that its plugins and objects are unchanged.
     ///
     /// An instance gets no digest if an input is unknown, or if changes in other module instances
     /// can affect its `depends_on` lists (see `Dependencies::coupled`).

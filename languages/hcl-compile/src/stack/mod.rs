@@ -83,9 +83,9 @@ pub struct Compilation {
     /// A digest of the inputs of each module instance in [`Plan::interiors`], including the
     /// instances that this plan skipped.
     ///
-    /// An incremental plan may skip the blocks that are used only inside their module (the module's
-    /// "interior"). Skipping is safe if the digest, the plugins and the stored objects are all
-    /// unchanged, because the blocks would then compile to the same definitions.
+    /// An incremental plan may skip a module's "interior": pure blocks on which the rest of the
+    /// configuration does not depend. Skipping is safe if the digest, the plugins and the stored
+    /// objects are all unchanged, because the blocks would then compile to the same definitions.
     pub interiors: BTreeMap<ModuleInstance, [u8; 32]>,
 }
 

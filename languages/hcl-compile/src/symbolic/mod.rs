@@ -39,8 +39,9 @@ pub(crate) enum Interruption {
     /// Requests that the enclosing `for` loop be unrolled.
     ///
     /// A loop over a non-constant collection normally runs during the apply. That is impossible if
-    /// its body calls a compile-time function such as `file`. The innermost such loop must then be
-    /// compiled once per element, using the collection's value from the plan.
+    /// its body calls a compile-time function such as `file` with a non-constant argument. The
+    /// innermost such loop must then be compiled once per element, using the collection's value
+    /// from the plan.
     NeedsElements,
 }
 

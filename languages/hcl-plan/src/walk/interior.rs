@@ -1,5 +1,5 @@
 //! Implements incremental planning. In a module instance that is expected to be unchanged, skips
-//! the blocks that have no effect outside the module (its [interior](crate::interior)). Also
+//! the pure blocks that the rest of the plan does not need (its [interior](crate::interior)). Also
 //! records the values that those blocks depend on, so that the caller can detect changes.
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -6,8 +6,8 @@ use super::{Data, Value, to_nfc};
 use crate::number::Number;
 use crate::types::Type;
 
-/// An unknown collection whose length is certain is expanded to `[unknown, unknown, ...]`, up to
-/// this many elements.
+/// An unknown list whose length is certain is expanded to `[unknown, unknown, ...]`, up to this
+/// many elements.
 const MAX_EXPANDED_LENGTH: usize = 1 << 20;
 /// Characters that Unicode normalization never combines with a following character. The known
 /// prefix of an unknown string can safely end with any of them.

@@ -144,7 +144,7 @@ fn kind(named: ReferenceKind) -> &'static Kind {
     KINDS
         .iter()
         .find(|kind| kind.named == named)
-        .expect("every `Named` variant has an entry in `KINDS`")
+        .expect("every `ReferenceKind` has an entry in `KINDS`")
 }
 
 /// How long a resolved name stays in the cache.

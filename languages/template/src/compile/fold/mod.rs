@@ -309,7 +309,7 @@ impl<'t> Folder<'_, 't, '_> {
 
     /// Reports a single-key map whose key is a misspelt or unsupported function name. Heat reads
     /// such a map as data. If the schema accepts a map, this is therefore a warning instead of an
-    /// error.
+    /// error, unless the function was removed from HOT.
     fn check_name(
         &mut self,
         entry: Entry<'t>,

@@ -43,9 +43,9 @@ pub(crate) struct ExpandedComposite {
     pub(super) contents: CompositeContents,
     /// The resources that the nested template or group as a whole depends on.
     pub(super) depends_on: BTreeSet<String>,
-    /// The values used for properties that are known only during the apply, such as a `count` set
-    /// with `get_attr`. `Some(Json::Null)` while the values are unknown. `None` if no such property
-    /// exists.
+    /// The values used for properties that determine the expansion but come from other resources,
+    /// such as a `count` set with `get_attr`. `Some(Json::Null)` while the values are unknown.
+    /// `None` if no such property exists.
     pub(super) used: Option<Json>,
     /// Set if this nested template or group could not be expanded because a property computed from
     /// other resources, such as `count`, has an invalid value. Holds the reason.
@@ -420,8 +420,9 @@ fn referenced_attributes<'x>(
         }
     }
     // In two cases, generate the resource for a nested template or group even if nothing references
-    // it. With hooks, the resource is needed to carry them. With properties that are known only
-    // during the apply, the resource keeps the stack from converging before expansion is complete.
+    // it. With hooks, the resource is needed to carry them. If the contents depend on other
+    // resources' attributes, the resource keeps the stack from converging before expansion is
+    // complete.
     let following = composites
         .iter()
         .filter(|(_, composite)| composite.used.is_some() || composite.hooks.is_some());

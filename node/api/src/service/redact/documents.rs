@@ -160,9 +160,9 @@ impl Redactor {
         Ok(())
     }
 
-    /// Redacts an environment. Also removes the `parameter_defaults` entries that this stack's
-    /// templates do not use. Stacks can share an environment, so such entries may be another
-    /// stack's secrets.
+    /// Redacts an environment. Also removes the `parameter_defaults` entries that are hidden or
+    /// that no template declares. Stacks can share an environment, so undeclared entries may be
+    /// another stack's secrets.
     pub(in crate::service) fn environment(&self, environment: &mut Value) {
         if let Some(Value::Object(defaults)) = environment.get_mut("parameter_defaults") {
             let scanner = &self.loaded.borrow().scanner;

@@ -24,7 +24,7 @@ const UNKNOWN_ID: &str = "00000000-0000-4000-8000-000000000000";
 struct Lifecycle {
     type_name: &'static str,
     initial: Value,
-    /// Properties to update in place. The result is checked against `expected`.
+    /// Properties to update in place. The service must then report the fields in `expected`.
     changed: Value,
     expected: Value,
     /// Properties whose change must force a replacement.

@@ -16,7 +16,7 @@ pub(super) struct FakeIssuer(Arc<Mutex<State>>);
 #[derive(Default)]
 pub(super) struct State {
     pub(super) url: String,
-    /// The id of the issuer's current signing key. Also the seed from which the key is generated.
+    /// The id of the issuer's only signing key. Also the seed from which the key is generated.
     pub(super) key: u8,
     pub(super) is_down: bool,
     /// Lifetime of new tokens, in seconds.

@@ -2,7 +2,7 @@
 //!
 //! By default, a member's name is its number. That is ambiguous in a stack with several groups,
 //! because Heat clients such as Tacker look up a member without specifying the group. In such a
-//! stack, groups created through the Heat API add a unique suffix to new members, as in
+//! stack, groups created or adopted through the Heat API add a unique suffix to new members, as in
 //! `7-1f0c9a2e`.
 //!
 //! The group's state records these names, and a member's name never changes.
