@@ -132,16 +132,20 @@ fn narrow_page(
     let leading = lines(&leading.collect::<Vec<_>>(), &mut leading_widths);
     let mut text = String::new();
     for (number, (line, row)) in leading.iter().zip(rows).enumerate() {
-        let rest = columns.names.iter().zip(row).skip(aligned);
+        let rest = row.iter().enumerate().skip(aligned);
         let rest = rest.filter(|(_, cell)| !cell.is_empty());
         text.push_str(line);
-        for (name, cell) in rest {
+        for (index, cell) in rest {
             if is_beside {
                 text.push_str(&" ".repeat(start.saturating_sub(line.chars().count())));
                 text.push_str(&fit_to_width(cell, start, Some(width)));
             } else if number > 0 || !has_header {
                 let margin = line.chars().take_while(|c| *c == ' ').count() + MARGIN;
-                let labelled = fit_to_width(&format!("{name}: {cell}"), margin, Some(width));
+                let labelled = match columns.names.get(index) {
+                    Some(name) => format!("{name}: {cell}"),
+                    None => cell.clone(),
+                };
+                let labelled = fit_to_width(&labelled, margin, Some(width));
                 text.push_str(&format!("\n{}{labelled}", " ".repeat(margin)));
             }
         }
@@ -217,6 +221,22 @@ mod tests {
         );
         assert_eq!(text, "NAME  REASON\na\nbb    x\n");
         assert_eq!(listing(&["name"], Vec::new(), "no stacks"), "no stacks\n");
+    }
+
+    #[test]
+    fn table_without_a_header_keeps_every_cell_in_a_narrow_terminal() {
+        let row = [
+            "create",
+            "string or list",
+            "required",
+            "The command that creates the object.",
+        ];
+        for width in 20..80 {
+            let rows = vec![row.map(String::from).to_vec()];
+            let text = page_with_width(None, rows, &mut ColumnWidths::default(), Some(width));
+            let words: Vec<_> = text.split_whitespace().collect();
+            assert_eq!(words.join(" "), row.join(" "), "width {width}");
+        }
     }
 
     #[test]
