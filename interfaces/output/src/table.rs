@@ -336,13 +336,25 @@ pub fn event_without_stack(event: &v1::Event) -> String {
 }
 
 fn event_about(event: &v1::Event, subject: &str) -> String {
+    let kind = text::display_name(&event.kind);
     let line = format!(
-        "{}  {subject}  {}  {}",
+        "{}  {subject}  {kind}  {}",
         text::time(event.time_ms),
-        text::display_name(&event.kind),
-        text::indented(&with_addresses(&event.text), 4)
+        text::indented(
+            &with_addresses(without_repeated_kind(&kind, &event.text)),
+            4
+        )
     );
     line.trim_end().to_string()
+}
+
+/// Removes the part of an event's message that only repeats the event's kind.
+fn without_repeated_kind<'a>(kind: &str, message: &'a str) -> &'a str {
+    match message.split_once(": ") {
+        Some((label, detail)) if label == kind => detail,
+        None if kind.rsplit(' ').next() == Some(message) => "",
+        _ => message,
+    }
 }
 
 /// Column headers of the member table.
@@ -556,6 +568,17 @@ mod tests {
             json: "\"hunter2\"".into(),
             sensitive: true,
             ..Default::default()
+        }
+    }
+
+    #[test]
+    fn event_message_does_not_repeat_its_kind() {
+        for (kind, message, expected) in [
+            ("refreshed", "refreshed: does not exist", "does not exist"),
+            ("instance deleted", "deleted", ""),
+            ("failed", "create: disk full", "create: disk full"),
+        ] {
+            assert_eq!(without_repeated_kind(kind, message), expected);
         }
     }
 

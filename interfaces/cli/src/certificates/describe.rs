@@ -147,7 +147,7 @@ mod tests {
         );
         assert_eq!(
             role(&identity(&["anneal:member/shop"])),
-            "anneal:member/shop (unknown to this release)"
+            "anneal:member/shop (role unknown to this release)"
         );
         assert!(role(&identity(&["https://a/b"])).starts_with("no Anneal identity: "));
     }

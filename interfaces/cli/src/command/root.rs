@@ -26,9 +26,6 @@ use crate::duration;
     after_help = EXIT_CODES
 )]
 pub(crate) struct Cli {
-    #[command(flatten)]
-    pub(crate) common: GlobalArgs,
-
     /// Timeout for each request, such as 10s. Note that `plan`, `apply`, `up`, `stack create` and
     /// `stack update` have their own --timeout, which limits how long the stack may take to converge
     #[arg(long = "timeout", value_name = "DURATION", value_parser = duration::parse)]
@@ -37,6 +34,9 @@ pub(crate) struct Cli {
     /// Change to DIR before running the command
     #[arg(long, value_name = "DIR")]
     pub(crate) chdir: Option<PathBuf>,
+
+    #[command(flatten)]
+    pub(crate) common: GlobalArgs,
 
     #[command(subcommand)]
     pub(crate) command: Command,

@@ -67,9 +67,8 @@ fn template_path(given: Option<&Path>) -> Outcome<PathBuf> {
         Some(file) => Ok(file.to_path_buf()),
         None if Path::new(DEFAULT_TEMPLATE).exists() => Ok(DEFAULT_TEMPLATE.into()),
         None => Err(Failure::Usage(format!(
-            "no template specified and no {DEFAULT_TEMPLATE} in this directory; pass a \
-             template with -f FILE (an argument that is not a YAML or JSON file is read as \
-             the stack name)"
+            "no template specified and no {DEFAULT_TEMPLATE} in this directory; pass the path of \
+             a .yaml or .json file, or use -f FILE for a file with any other name"
         ))),
     }
 }

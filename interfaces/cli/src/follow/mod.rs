@@ -31,7 +31,7 @@ pub(crate) use notes::{inspect_stack, note_held_actions};
 pub(crate) use other_stacks::{reject_unfinished_stacks, warn_about_other_stacks};
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
-pub(crate) use report::{Headline, report_reached};
+pub(crate) use report::{Headline, note_unfinished_work, report_reached};
 pub(crate) use summary::ChangeSummary;
 use tracker::{ChangeTracker, RevisionEffect};
 

@@ -29,14 +29,19 @@ pub(super) async fn report_committed(
             out.finish()?;
         }
     }
-    if !session.continues_in_background() && has_pending_work(session, change.stack, goal).await {
-        let notice = "note: the embedded cluster stops when this command exits";
-        output::note(&format!(
-            "{notice}; {}",
-            continuation_hint(change.stack, goal)
-        ));
-    }
+    note_unfinished_work(session, change.stack, goal).await;
     Ok(())
+}
+
+/// Tells the user how to continue if work on `stack` will stop when this command exits.
+pub(crate) async fn note_unfinished_work(session: &Session, stack: &StackName, goal: Goal) {
+    if !session.continues_in_background() && has_pending_work(session, stack, goal).await {
+        let hint = continuation_hint(stack, goal);
+        output::note(&match goal {
+            Goal::Quiet => format!("note: {hint}"),
+            _ => format!("note: with local state, work stops when this command exits; {hint}"),
+        });
+    }
 }
 
 /// Returns `true` if the cluster may still have work to do before `stack` reaches `goal`. Returns
@@ -420,7 +425,7 @@ async fn report_failed(
 /// Returns a hint that tells the user whether failed actions will be retried automatically, and how
 /// to stop or trigger retries. `next_retry_ms` is the time of the earliest scheduled retry.
 fn retry_hint(next_retry_ms: Option<u64>, continues_in_background: bool) -> String {
-    let manually = "run the same command again or use `anneal resource retry`";
+    let manually = "run the same command again or use `anneal resource retry STACK RESOURCE`";
     match (next_retry_ms, continues_in_background) {
         (Some(time_ms), true) => format!(
             "retries continue in the background (next at {}), so the change may still be \

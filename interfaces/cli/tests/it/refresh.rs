@@ -244,3 +244,35 @@ fn drift_found_by_final_refresh_is_followed_to_completion() {
         assert_eq!(marker.exists(), is_repairable);
     }
 }
+
+#[test]
+fn check_with_local_state_explains_how_to_finish_a_repair() {
+    let directory = tempfile::tempdir().expect("a directory");
+    let dir = directory.path();
+    let template = "heat_template_version: 2021-04-16
+resources:
+  job:
+    type: Anneal::Command
+    properties: { create: touch HOME/parent/done, read: test -e HOME/parent/done }
+";
+    let text = template.replace("HOME", &dir.display().to_string());
+    fs::write(dir.join("shop.yaml"), text).expect("a template");
+    let run = |args: &[&str]| {
+        let result = anneal_in(dir, args);
+        assert_eq!(result.code, 0, "{}{}", result.stdout, result.stderr);
+        result.stderr
+    };
+    let hint = "anneal stack resume shop --wait";
+    fs::create_dir(dir.join("parent")).expect("a directory");
+    run(&["up", "shop.yaml", "--allow-destructive-repair"]);
+    assert!(!run(&["stack", "check", "shop"]).contains(hint));
+
+    // Without the parent directory, the repair cannot finish before the check exits.
+    fs::remove_dir_all(dir.join("parent")).expect("the directory exists");
+    let notes = run(&["stack", "check", "shop"]);
+    assert!(notes.contains(hint), "{notes}");
+
+    fs::create_dir(dir.join("parent")).expect("a directory");
+    run(&["stack", "resume", "shop", "--wait"]);
+    assert!(dir.join("parent/done").exists());
+}

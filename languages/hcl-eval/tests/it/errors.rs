@@ -18,7 +18,7 @@ fn error_points_at_the_failing_part() {
         (
             "true ? {a = [1]} : {a = 1}",
             "true ? {a = [1]} : {a = 1}",
-            "has number",
+            "false branch contains a value of type number",
         ),
     ];
     for (input, part, message) in cases {

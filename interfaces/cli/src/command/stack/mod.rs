@@ -50,7 +50,7 @@ pub(crate) enum Stack {
          abandoning the stack, and pass the result to `anneal stack adopt`."
     )]
     Abandon(verb::Delete),
-    /// Refresh all resources now and show any drift
+    /// Check for drift now, and repair it if the stack's drift policy allows
     Check(verb::Check),
     /// Show the actions that are held for approval, and approve them
     Approve(approve::Approve),
@@ -72,7 +72,7 @@ pub(crate) enum Stack {
     Graph(show::Graph),
     /// Explain what is blocking a stack from converging
     Explain(show::Explain),
-    /// Pause a stack; running actions finish, but no new actions start
+    /// Pause a stack until it is resumed or updated; running actions still finish
     Pause(verb::StackActionArgs),
     /// Resume a paused stack, or the servers of a suspended stack
     Resume(verb::StackActionArgs),

@@ -12,8 +12,8 @@ use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
 use crate::follow::{
-    CommittedChange, finish_with_goal, note_held_actions, warn_about_other_stacks,
-    watch_before_delete,
+    CommittedChange, finish_with_goal, note_held_actions, note_unfinished_work,
+    warn_about_other_stacks, watch_before_delete,
 };
 use crate::output::{self, Out, held, json, table, text};
 
@@ -287,6 +287,7 @@ impl Check {
         let mut out = Out::new();
         let index = reply.index;
         let has_read_failures = !reply.failures.is_empty();
+        let may_repair = !self.report_only && !reply.drifts.is_empty();
         let signals_drift = self.detailed_exitcode || self.report_only;
         // The drift check skips a resource whose action is waiting for an operator's approval. Such
         // a resource still differs from the template, so count it as drifted.
@@ -314,7 +315,12 @@ impl Check {
             let is_unrecorded = has_drift && !session.is_embedded();
             note_report_limits(&session.client, &stack, is_unrecorded).await;
         }
+        let goal = Goal::Converged { revision: 0 };
         let repaired = match self.wait.mode() {
+            WaitMode::UntilCommitted if may_repair => {
+                note_unfinished_work(session, &stack, goal).await;
+                Ok(())
+            }
             WaitMode::UntilCommitted => Ok(()),
             wait_mode => {
                 let change = CommittedChange {
@@ -327,7 +333,6 @@ impl Check {
                     refresh_external: false,
                     deletion_watch: None,
                 };
-                let goal = Goal::Converged { revision: 0 };
                 crate::follow::wait_quietly(ctx, session, change, goal, wait_mode).await
             }
         };
