@@ -134,7 +134,7 @@ fn last_action(stack: &v1::Stack) -> String {
 fn revision(stack: &v1::Stack) -> String {
     match stack.settled_revision {
         settled if settled == stack.revision => stack.revision.to_string(),
-        0 => format!("{} (no revision has converged yet)", stack.revision),
+        0 => format!("{} (no settled revision yet)", stack.revision),
         settled => format!("{} (last settled: {settled})", stack.revision),
     }
 }

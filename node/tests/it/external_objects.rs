@@ -265,7 +265,10 @@ async fn marking_an_imported_object_approves_its_replacement() {
     until_failed(&member, stack).await;
 
     let message = failure_message(&member, stack, "web");
-    assert!(message.ends_with("`anneal resource mark`"), "{message}");
+    assert!(
+        message.ends_with("`anneal resource mark` to request a replacement"),
+        "{message}"
+    );
 
     let mark = CommandKind::MarkHealth {
         request: RequestId(*uuid::Uuid::now_v7().as_bytes()),

@@ -208,7 +208,7 @@ async fn preview_blocks_a_stack_whose_objects_would_change() {
             "/resources/server",
             "resource_id",
             gone,
-            "server: there is no",
+            "server: nothing to import: there is no",
         ),
         (
             "/template/resources/port/properties",

@@ -54,7 +54,7 @@ async fn unsupported_changes_to_a_group_are_rejected() {
     for (body, expected) in [
         (json!({ "template": { "resources": {} } }), "add or remove"),
         (with("flavor", json!({ "get_param": "x" })), "literal"),
-        (with("flavor", "a ******".into()), "mask"),
+        (with("flavor", "a ******".into()), "hidden value"),
         (with("colour", "red".into()), "colour"),
         (json!({ "files": { "unit.yaml": "{}" } }), "unit.yaml"),
         (

@@ -181,7 +181,7 @@ mod tests {
             trial.record_failed_check();
             let refused = trial.accept_success(old(), true).unwrap_err();
             assert!(
-                refused.ends_with("another process: process 7 (httpd)"),
+                refused.ends_with("not by this resource's process: process 7 (httpd)"),
                 "{refused}"
             );
             assert!(!trial.has_passed());

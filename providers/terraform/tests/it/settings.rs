@@ -160,7 +160,7 @@ fn missing_cli_config_file_is_a_warning() {
         let places = host.with_environment(&[(variable, "/nowhere/x")]).unwrap();
         let warning = places.warning().unwrap();
         assert!(
-            warning.contains(&format!("{variable} names /nowhere/x")),
+            warning.contains(&format!("{variable} is set to /nowhere/x")),
             "{warning}"
         );
     }

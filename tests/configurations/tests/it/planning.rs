@@ -123,7 +123,7 @@ fn apply_uses_the_reviewed_results_of_data_sources() {
 fn remote_state_rejects_other_backends() {
     let project = Project::new(r#"data "terraform_remote_state" "a" { backend = "s3" }"#);
     let error = project.fails(&["plan"]);
-    assert!(error.contains("the backend \"s3\""), "{error}");
+    assert!(error.contains("the \"s3\" backend"), "{error}");
 }
 
 #[test]

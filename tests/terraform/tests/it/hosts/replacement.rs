@@ -150,7 +150,7 @@ fn delete_first_is_blocked_by_create_first_dependent() {
         "net: { replacement_policy: delete_first,",
     );
     assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);
-    let expected = ["box depends on it", "replacement_policy"];
+    let expected = ["its dependent box", "replacement_policy"];
     fixture.wait_for_output(&["stack", "explain", "stack"], &expected);
     assert_eq!((fixture.created().len(), fixture.deleted().len()), (5, 0));
 }

@@ -77,7 +77,8 @@ fn only_the_legacy_sdk_may_deviate_from_the_configuration() {
     let [strict, legacy]: [_; 2] = plugins.plan(&requests).try_into().unwrap();
     let message = messages(&strict).concat();
     assert!(
-        message.contains("invalid plan: name: planned") && !message.contains("hunter2"),
+        message.contains("invalid plan: name: the provider planned")
+            && !message.contains("hunter2"),
         "{message}"
     );
     assert!(strict.value.is_none());
