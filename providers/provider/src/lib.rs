@@ -44,6 +44,7 @@ mod script;
 mod shell;
 mod signal_token;
 mod simple;
+pub mod truncate;
 pub mod value;
 mod wait;
 

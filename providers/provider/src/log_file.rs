@@ -16,6 +16,7 @@ use anneal_seal::{Seals, WriteKey};
 use rustix::fs::FlockOperation;
 
 use crate::failure::{Failure, FailureClass};
+use crate::truncate::{self, ELLIPSIS};
 use segments::parse_segments;
 use writer::DiscardedBytes;
 pub(crate) use writer::{LogWriter, for_each_chunk};
@@ -163,16 +164,11 @@ impl LogFile {
                 bytes.truncate(whole);
             }
         }
-        let mut text = String::new();
-        let bytes = match after {
-            Some(after) if after < begin => {
-                text.push_str(GAP_MARKER);
-                skip_partial_line(&bytes)
-            }
+        let text = match after {
+            Some(after) if after < begin => format!("{GAP_MARKER}{}", skip_partial_line(&bytes)),
             None if begin > 0 => skip_partial_line(&bytes),
-            _ => &bytes[..],
+            _ => String::from_utf8_lossy(&bytes).into_owned(),
         };
-        text.push_str(&String::from_utf8_lossy(bytes));
         Ok(Some(LogChunk {
             text,
             end,
@@ -207,11 +203,15 @@ impl LogFile {
     /// unreadable.
     pub(crate) fn tail(&self, max: u64) -> String {
         let text = match self.read_chunk(None, max, false) {
+            // A cut between two lines can still split a multi-line secret.
+            Ok(Some(part)) if part.end > max && !part.text.starts_with(ELLIPSIS) => {
+                format!("{ELLIPSIS}{}", part.text)
+            }
             Ok(Some(part)) => part.text,
             Ok(None) | Err(_) => String::new(),
         };
         // Replacing invalid UTF-8 can make the text longer than `max`, so truncate again.
-        last_bytes(text.trim_end(), usize::try_from(max).unwrap_or(usize::MAX)).to_owned()
+        truncate::tail(text.trim_end(), usize::try_from(max).unwrap_or(usize::MAX))
     }
 
     /// Appends `line` on a line of its own, terminating an incomplete last line first.
@@ -224,19 +224,15 @@ impl LogFile {
     }
 }
 
-/// Drops the first line of `end`, the tail of a log. That line may start in the middle of a secret,
-/// which redaction would then fail to recognize. If `end` has only one line, the line is kept.
-fn skip_partial_line(end: &[u8]) -> &[u8] {
-    let cut = end.iter().position(|byte| *byte == b'\n');
-    match cut.map(|newline| &end[newline + 1..]) {
-        Some(rest) if !rest.is_empty() => rest,
-        _ => end,
+/// Drops the first line of `end`, the tail of a log, because that line may start in the middle of a
+/// secret. If `end` has only one line, the line is kept and marked as truncated.
+fn skip_partial_line(end: &[u8]) -> String {
+    let end = String::from_utf8_lossy(end);
+    match end.split_once('\n') {
+        Some((_, rest)) if !rest.is_empty() => rest.to_owned(),
+        _ if matches!(&*end, "" | "\n") => end.into_owned(),
+        _ => format!("{ELLIPSIS}{end}"),
     }
-}
-
-/// Returns at most the last `max` bytes of `text`, starting at a character boundary.
-pub(crate) fn last_bytes(text: &str, max: usize) -> &str {
-    &text[text.ceil_char_boundary(text.len().saturating_sub(max))..]
 }
 
 #[cfg(test)]
@@ -278,7 +274,7 @@ mod tests {
             assert!(log.tail(1_000).ends_with("the last line\nand one more"));
             assert_eq!(
                 log.tail(20),
-                "and one more",
+                "…and one more",
                 "the tail should not contain a partial line"
             );
             let none = LogFile::at(dir.path().join("none"), &log.seals);
@@ -291,13 +287,13 @@ mod tests {
             log.append_line(&writer, "a line");
             assert_eq!(
                 log.tail(10),
-                "a line",
+                "…a line",
                 "the appended text should start a new line"
             );
             writer.finish();
             let size = fs::metadata(&log.path).unwrap().len();
             assert!((200_000..500_000).contains(&size), "{size}");
-            assert_eq!(log.tail(10), "a line");
+            assert_eq!(log.tail(10), "…a line");
         }
     }
 

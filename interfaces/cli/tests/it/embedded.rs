@@ -439,3 +439,28 @@ fn nesting_beyond_hard_limit_is_reported_as_not_configurable() {
         assert!(result.stdout.contains(expected), "{}", result.stdout);
     }
 }
+
+#[test]
+fn truncated_error_output_does_not_reveal_part_of_a_secret() {
+    // Errors quote the last 2,048 bytes of output, which start in the middle of the password.
+    let directory = directory();
+    let template = "heat_template_version: 2021-04-16
+parameters:
+  password: { type: string, hidden: true }
+resources:
+  login:
+    type: Anneal::Command
+    properties:
+      environment: { PASSWORD: { get_param: password } }
+      create: 'printf %s%02030d $PASSWORD 0 >&2; exit 3'
+";
+    write(&directory, "stack.yaml", template);
+    let password = "password=correct-horse-battery-staple";
+    let result = anneal_in(
+        directory.path(),
+        &["up", "-f", "stack.yaml", "-p", password],
+    );
+    let output = result.stdout + &result.stderr;
+    assert!(output.contains("…***000"), "{output}");
+    assert!(!output.contains("staple"), "{output}");
+}

@@ -269,8 +269,7 @@ fn mask_if_instance_exists(
     )
 }
 
-/// Returns the strings to mask in the resource's output. The longest come first, because one secret
-/// may contain another.
+/// Returns the strings to mask in the resource's output.
 fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec<String>> {
     let values = StackValues {
         replica: &api.replica,
@@ -307,7 +306,7 @@ fn secrets(api: &Api, rows: &Rows<'_>, log_source: &LogSource) -> io::Result<Vec
         }
     }
     secrets.retain(|secret| !secret.is_empty());
-    secrets.sort_by(|one, other| (other.len(), other).cmp(&(one.len(), one)));
+    secrets.sort_unstable();
     secrets.dedup();
     Ok(secrets)
 }

@@ -188,7 +188,7 @@ impl ServiceResponse {
             .or_else(|| within?.as_str());
         let text = self.text();
         let detail = detail.unwrap_or(&text).trim();
-        detail[..detail.floor_char_boundary(ERROR_MESSAGE_MAX_BYTES)].to_owned()
+        anneal_provider::truncate::head(detail, ERROR_MESSAGE_MAX_BYTES)
     }
 
     /// Returns whether Octavia rejected the request because an earlier change is still in progress.

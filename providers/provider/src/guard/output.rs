@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use crate::log_file::{LogWriter, for_each_chunk};
 use crate::sandbox::SecretMask;
+use crate::truncate;
 
 /// A shared buffer with the last bytes of a stream.
 #[derive(Clone, Default)]
@@ -64,7 +65,10 @@ impl Tail {
     /// bytes, because a truncated secret would no longer be recognized.
     pub(super) fn masked_text(&self, max: usize, mask: &SecretMask) -> String {
         let mut text = mask.text(&self.text(usize::MAX));
-        text.split_off(text.ceil_char_boundary(text.len().saturating_sub(max)))
+        if self.lock().truncated {
+            text.insert_str(0, truncate::ELLIPSIS);
+        }
+        truncate::tail(&text, max)
     }
 
     /// Returns the last non-blank line. Returns `None` if the output is blank or the start of that

@@ -11,6 +11,7 @@ use super::clients::untrusted_certificate_hint;
 use super::spec::{HttpSpec, Placeholders, RequestSpec};
 use crate::failure::{Failure, FailureClass};
 use crate::sandbox::Sandbox;
+use crate::truncate;
 use crate::wait::ensure_active;
 
 /// Maximum size of a response body. A larger response fails the request.
@@ -56,10 +57,9 @@ impl ApiResponse {
 
     /// Converts an unexpected response into a failure, classified by status code.
     pub(super) fn failure(&self, operation: &str) -> Failure {
-        let cut = self.text.floor_char_boundary(ERROR_BODY_MAX_BYTES);
         let status = StatusCode::from_u16(self.status)
             .map_or_else(|_| self.status.to_string(), |code| code.to_string());
-        let body = self.text[..cut].trim();
+        let body = truncate::head(self.text.trim(), ERROR_BODY_MAX_BYTES);
         let message = if body.is_empty() {
             format!("{operation} request returned {status}")
         } else {

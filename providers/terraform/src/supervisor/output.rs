@@ -4,6 +4,7 @@
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, PoisonError};
 
+use anneal_provider::truncate;
 use serde_json::Value;
 
 /// Capacity of the buffer, large enough to hold the start of a Go panic with many goroutines.
@@ -39,15 +40,10 @@ impl PluginOutput {
         let panic = lines
             .iter()
             .position(|line| CRASH_PREFIXES.iter().any(|begin| line.starts_with(begin)));
-        if let Some(panic) = panic {
-            let excerpt = lines[panic..].join("\n");
-            return excerpt[..excerpt.floor_char_boundary(EXCERPT_BYTES)]
-                .trim_end()
-                .to_owned();
+        match panic {
+            Some(panic) => truncate::head(lines[panic..].join("\n").trim_end(), EXCERPT_BYTES),
+            None => truncate::tail(lines.join("\n").trim(), EXCERPT_BYTES),
         }
-        let excerpt = lines.join("\n");
-        let from = excerpt.ceil_char_boundary(excerpt.len().saturating_sub(EXCERPT_BYTES));
-        excerpt[from..].trim().to_owned()
     }
 }
 

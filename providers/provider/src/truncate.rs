@@ -1,0 +1,44 @@
+//! Shortens output that is quoted in an error message.
+//!
+//! The member masks secrets after the provider returns, when truncation may already have removed
+//! part of a secret. The member finds the remaining part only if that part touches one of the
+//! [`MARKERS`], so every cut must be marked.
+
+/// Replaces the omitted start or end of a string.
+pub(crate) const ELLIPSIS: &str = "…";
+/// Replaces the omitted middle of a long message.
+pub(crate) const OMITTED_MIDDLE: &str = "\n[…]\n";
+/// The strings that mark omitted text.
+pub const MARKERS: [&str; 2] = [ELLIPSIS, OMITTED_MIDDLE];
+
+/// Returns the start of `text`, followed by an ellipsis if the rest was omitted. The ellipsis
+/// counts towards `max_bytes`.
+pub fn head(text: &str, max_bytes: usize) -> String {
+    if text.len() <= max_bytes {
+        return text.to_owned();
+    }
+    let end = text.floor_char_boundary(max_bytes.saturating_sub(ELLIPSIS.len()));
+    format!("{}{ELLIPSIS}", &text[..end])
+}
+
+/// Returns the end of `text`, preceded by an ellipsis if the rest was omitted. The ellipsis counts
+/// towards `max_bytes`.
+pub fn tail(text: &str, max_bytes: usize) -> String {
+    if text.len() <= max_bytes {
+        return text.to_owned();
+    }
+    let start = text.ceil_char_boundary(text.len() - max_bytes.saturating_sub(ELLIPSIS.len()));
+    format!("{ELLIPSIS}{}", &text[start..])
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn only_truncated_text_has_an_ellipsis() {
+        assert_eq!([head("äöüß", 8), tail("äöüß", 8)], ["äöüß", "äöüß"]);
+        assert_eq!([head("äöüß", 7), tail("äöüß", 7)], ["äö…", "…üß"]);
+        assert_eq!([head("äöüß", 6), tail("äöüß", 6)], ["ä…", "…ß"]);
+    }
+}
