@@ -31,14 +31,18 @@ CHAOS_DIR = $(CARGO_TARGET_DIR)/chaos
 # Every debug build selects the same features, so that no dependency is compiled twice.
 ALL = --locked --workspace --all-features
 
+# Huge pages in rustc's allocator speed up compilation. `anneal` reads the same variable, so the
+# variable is set only for builds.
+BUILD = MALLOC_CONF=thp:always,metadata_thp:always $(CARGO) build
+
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "This is the first build. $(COST_$(1))"
 COST_debug = make verify and make test together take about an hour on two cores.
 COST_demo = The demo takes about 7 minutes on two cores.
 COST_release = A release build takes about 20 minutes on two cores.
 
-# To start quickly, the demo uses an unoptimized build without the OpenStack provider, unless a
-# release binary already exists.
+# To start quickly, the demo uses an unoptimized build without optional features, unless a release
+# binary already exists.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
@@ -52,7 +56,7 @@ setup: ## Install missing system packages (Debian; needs root or sudo only if an
 
 build: setup ## Build the release binary and print its path
 	$(call first-build,release)
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@echo "$(CARGO_TARGET_DIR)/release/anneal"
 
 install: build ## Install `anneal`, man pages and completions under PREFIX (default: /usr/local for root, otherwise ~/.local)
@@ -105,7 +109,7 @@ DEBUG_BINARY = $(CARGO_TARGET_DIR)/debug/anneal
 
 debug-binary: setup
 	$(call first-build,debug)
-	@$(CARGO) build --locked --all-features -p anneal -p anneal-test-features --bin anneal
+	@$(BUILD) --locked --all-features -p anneal -p anneal-test-features --bin anneal
 
 test-python: debug-binary ## Run only the Python package's tests (ONLY=wheel filters by file name)
 	@scripts/test-python.sh "$(DEBUG_BINARY)" "$$ONLY"
@@ -141,7 +145,7 @@ test-hcl: debug-binary ## Compare plans with those of tofu for the Terraform con
 		$(or $(DIRS),tests/hcl/configurations/*)
 
 test-hcl-edits: debug-binary ## Apply random edits with tofu and Anneal, and compare the provider's changes (SEED=1 SEQUENCES=20)
-	@$(CARGO) build --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
+	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
 	@python3 -B tests/hcl/differential.py --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
 		--seed $(SEED) $(if $(SEQUENCES),--sequences $(SEQUENCES))
 
@@ -153,7 +157,7 @@ test-hcl-openstack: openstack-cloud debug-binary ## Move a network and a server 
 		python3 -B tests/hcl/round_trip.py --anneal "$(DEBUG_BINARY)" --openstack tests/hcl/openstack
 
 test-hcl-expressions: ## Compare the results of 100,000 random expressions with those of tofu
-	@$(CARGO) build --release --locked -p anneal-hcl-eval --example answers
+	@$(BUILD) --release --locked -p anneal-hcl-eval --example answers
 	@python3 -B tests/hcl/expressions/compare.py --cases 100000 --anneal "$(CARGO_TARGET_DIR)/release/examples/answers"
 
 verify: ## Check formatting, clippy, web UI types, architecture rules, docs and the code map, without changing files
@@ -173,32 +177,32 @@ fix: setup ## Apply rustfmt and clippy fixes
 demo: ## Run the demo: create a stack, update it, repair drift, recover from a crash, and delete it
 	$(call first-build,$(DEMO))
 	@$(MAKE) --no-print-directory setup
-	@$(CARGO) build --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
+	@$(BUILD) --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES)
 	@scripts/demo.sh "$(CARGO_TARGET_DIR)/$(DEMO)"
 
 demo-aws: ## Run the demo with the Terraform AWS provider against a local AWS mock
 	$(call first-build,$(DEMO))
 	@$(MAKE) --no-print-directory setup
-	@$(CARGO) build --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES) --features openpgp
+	@$(BUILD) --profile $(DEMO) --locked -p anneal --bin anneal $(DEMO_FEATURES) --features openpgp
 	@scripts/demo-aws.sh "$(CARGO_TARGET_DIR)/$(DEMO)" "$(CARGO_TARGET_DIR)/demo-aws"
 
 demo-openstack: openstack-cloud setup ## Run the demo on the OpenStack cloud set in the environment (IMAGE=tiny FLAVOR=m1.nano PUBLIC_NETWORK=public)
 	$(call first-build,release)
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@IMAGE="$(IMAGE)" FLAVOR="$(FLAVOR)" PUBLIC_NETWORK="$(PUBLIC_NETWORK)" scripts/demo-openstack.sh "$(CARGO_TARGET_DIR)/release"
 
 cluster: build ## Run a local three-member cluster until Ctrl-C
 	@scripts/cluster.sh "$(CARGO_TARGET_DIR)/release/anneal"
 
 bench: setup ## Run the main benchmarks (N=100000 resources)
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
 
 bench-compare: build ## Compare wall time, CPU time and memory with a released commit (RELEASE=4b966fbe N=100000)
 	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
 
 bench-curves: setup ## Measure and plot how each operation scales with graph shape and size (SIZES=1000,10000,100000)
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- curves --sizes $(SIZES) \
 		--json "$(CARGO_TARGET_DIR)/curves.json" --svg "$(CARGO_TARGET_DIR)/curves.svg"
 
@@ -212,11 +216,11 @@ bench-idle: ## Measure the idle cost of N=100000 settled resources
 bench-profile: ## Profile CPU time by stage while N=100000 resources are created (needs perf)
 bench-browser: ## Measure web UI load time and responsiveness for a stack of N=100000 (needs chromium-driver)
 bench-reaction bench-patch bench-groups bench-modules bench-restart bench-secure bench-idle bench-profile bench-browser: bench-%: setup
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- $* --resources $(N)
 
 bench-heat: setup ## Benchmark the Heat API: create 10,000 small stacks concurrently, list them, and query a large stack
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- heat
 
 bench-flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with Temporal and TaskFlow (FLOWS=3000 CONCURRENCY=32; needs temporal or micromamba)
@@ -228,8 +232,8 @@ bench-flows: $(if $(ANNEAL),,build) ## Compare small flows of Python steps with 
 bench-calls: ## Compare slow provider calls with the limit that concurrency allows (PROVIDER=http, hosted or openstack)
 bench-drift: ## Measure the CPU time of background drift checks of 100,000 objects (PROVIDER=file or hosted)
 bench-calls bench-drift: bench-%: build
-	@$(CARGO) build --release --locked -p anneal-tests --bin cloud
-	@$(CARGO) build --release --locked -p anneal-test-provider
+	@$(BUILD) --release --locked -p anneal-tests --bin cloud
+	@$(BUILD) --release --locked -p anneal-test-provider
 	@$(CARGO) run --release --locked -p anneal-bench -- $* $(if $(PROVIDER),--provider $(PROVIDER))
 
 bench-beside: build ## Compare a running member with tofu: create, change and destroy 200 AWS objects on moto
@@ -242,7 +246,7 @@ bench-hcl: build ## Compare validate and plan with tofu on the configurations in
 	@python3 -B tests/hcl/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" $(HCL_FLAGS) $(DIRS)
 
 bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROUPS=60 servers, each with a network, subnet, port and volume (IMAGE, FLAVOR; FAKE=yes uses a fake cloud)
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- openstack --groups $(GROUPS) --image "$(IMAGE)" --flavor "$(FLAVOR)" \
 		$(if $(FAKE),--fake) --json "$(CARGO_TARGET_DIR)/openstack.json"
 
@@ -251,9 +255,9 @@ bench-beside-heat: openstack-cloud build $(CALLERS_VENV)/ready ## Compare with t
 		--public-network "$(PUBLIC_NETWORK)" --start-heat "$$START_HEAT" --stop-heat "$$STOP_HEAT"
 
 chaos-build: setup
-	@$(CARGO) build --release --locked -p anneal --bin anneal --features failpoints
-	@$(CARGO) build --release --locked -p anneal-tests --bin cloud --bin chaos
-	@$(CARGO) build --release --locked -p anneal-test-provider
+	@$(BUILD) --release --locked -p anneal --bin anneal --features failpoints
+	@$(BUILD) --release --locked -p anneal-tests --bin cloud --bin chaos
+	@$(BUILD) --release --locked -p anneal-test-provider
 	@mkdir -p "$(CHAOS_DIR)"
 	@cd "$(CARGO_TARGET_DIR)/release" && cp anneal cloud chaos terraform-provider-rehearsal "$(CHAOS_DIR)"
 	@rm "$(CARGO_TARGET_DIR)/release/anneal" # this binary has failpoints, so other targets must not use it
@@ -275,7 +279,7 @@ upgrade-test: chaos-build ## Test a rolling upgrade from the last release, and a
 		--report "$(CARGO_TARGET_DIR)/upgrade-$(SEED).json" --keep "$(CARGO_TARGET_DIR)/upgrade-$(SEED)"
 
 mutants: setup ## Run mutation tests: the tests must detect every injected bug (ONLY=name,name)
-	@$(CARGO) build --locked -p anneal-tests --bin mutants
+	@$(BUILD) --locked -p anneal-tests --bin mutants
 	@"$(CARGO_TARGET_DIR)/debug/mutants" $(if $(ONLY),--only "$(ONLY)") --directory "$(CARGO_TARGET_DIR)/mutants" \
 		--report "$(CARGO_TARGET_DIR)/mutants.json"
 
@@ -295,7 +299,7 @@ sim: setup ## Run randomized simulations of the state machine and the dispatcher
 	@ANNEAL_SIM_SEEDS=$$(( ($(SEEDS) + 19) / 20 )) $(CARGO) test --release --locked -p anneal-node --test it -- dispatch:: --nocapture
 
 soak: setup ## Run three members under load for SOAK=30 minutes, and check for memory, disk and file descriptor leaks
-	@$(CARGO) build --release --locked -p anneal --bin anneal
+	@$(BUILD) --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-tests --bin soak -- --minutes $(SOAK) --report "$(CARGO_TARGET_DIR)/soak.json"
 
 storm: setup ## Stress-test proposals, log purges and checkpoints for STORM=150 seconds
