@@ -3,6 +3,10 @@
 //! The store, planner, runtime and API are separate crates. [`member`] wires them together and
 //! controls their startup and shutdown, without depending on their internals. The other modules
 //! re-export those crates, so a program that embeds a member only needs to depend on `anneal-node`.
+//!
+//! The embedding API is stable: [`Config`] and the types of its fields, [`Member`], and the
+//! functions and errors in [`member`]. A member's components, such as the replica and the
+//! dispatcher, are exported for tests and benchmarks and may change in any release.
 
 pub mod configuration;
 pub mod member;
@@ -18,10 +22,18 @@ pub use member::{Config, Member};
 pub mod access {
     pub use anneal_api::access::{calls, external_user, oidc};
     pub use anneal_store::network::certificate;
+
+    /// The released name of [`external_user`].
+    #[doc(hidden)]
+    pub mod visitor {
+        pub use super::external_user::{ExternalIdentity as Known, Grant, Identities, Role};
+    }
 }
 
 /// Backup files and their schedule.
 pub mod backup {
+    #[doc(hidden)]
+    pub use anneal_store::backup::BackupSchedule as Backups;
     pub use anneal_store::backup::{BackupSchedule, inspect};
 
     pub use crate::member::{MissingKey, stack_names};
@@ -62,9 +74,11 @@ pub mod replica {
 }
 
 /// Alarms and traces.
-pub mod seen {
+pub mod telemetry {
     pub use anneal_telemetry::{alarms, traces};
 }
+#[doc(hidden)]
+pub use telemetry as seen;
 
 /// Compilation and submission of templates.
 pub mod submit {

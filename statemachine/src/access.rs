@@ -36,6 +36,16 @@ impl Role {
     pub fn from_name(name: &str) -> Option<Role> {
         Role::ALL.into_iter().find(|role| role.as_str() == name)
     }
+
+    #[doc(hidden)]
+    pub fn word(self) -> &'static str {
+        self.as_str()
+    }
+
+    #[doc(hidden)]
+    pub fn of(name: &str) -> Option<Role> {
+        Self::from_name(name)
+    }
 }
 
 /// A role, granted either in a single namespace or cluster-wide.

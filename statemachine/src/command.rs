@@ -360,7 +360,7 @@ pub struct Settings {
     pub items_per_entry: u32,
     /// When a resource reaches or leaves its desired state, its dependents are notified. This is
     /// the maximum number of such notifications per log entry. Must be at least 1.
-    pub notifications_per_entry: u32,
+    pub tells_per_entry: u32,
 }
 
 /// Returns how much of the [`Settings::items_per_entry`] budget one resource change uses: 1, plus 1
@@ -395,7 +395,7 @@ impl Default for Settings {
             // that applying an entry does not delay heartbeats or other requests. The limits are
             // counts, not durations, because replicas would disagree on elapsed time.
             items_per_entry: 500,
-            notifications_per_entry: 2_500,
+            tells_per_entry: 2_500,
         }
     }
 }

@@ -89,7 +89,7 @@ struct DirtyKeys {
 
 impl<'s> ApplyContext<'s> {
     pub(crate) fn new(state: &'s mut State, index: u64, stamp: Stamp) -> ApplyContext<'s> {
-        let notifications_left = state.cluster.settings.notifications_per_entry.max(1) as usize;
+        let notifications_left = state.cluster.settings.tells_per_entry.max(1) as usize;
         ApplyContext {
             state,
             index,

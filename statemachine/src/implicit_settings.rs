@@ -31,7 +31,12 @@ impl Settings {
             permanent_attempts: PERMANENT,
             conflict_attempts: CONFLICT,
             items_per_entry: ITEMS,
-            notifications_per_entry: NOTIFICATIONS,
+            tells_per_entry: NOTIFICATIONS,
         }
+    }
+
+    #[doc(hidden)]
+    pub const fn unsaid() -> Settings {
+        Self::implicit()
     }
 }

@@ -17,7 +17,7 @@ use crate::duration::FOREVER;
 use crate::exit::{FAILURE, Failure, GAVE_UP, Outcome};
 use crate::interrupt::Interrupts;
 use crate::limits::TemplateLimits;
-use crate::{encryption_key, member_error, memory, output, providers};
+use crate::{encryption_key, member_error, output, providers};
 
 /// State directory, relative to the working directory.
 const DIRECTORY: &str = ".anneal";
@@ -212,7 +212,8 @@ impl Embedded {
 }
 
 async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, MemberError> {
-    memory::enable_background_purging();
+    #[cfg(feature = "jemalloc")]
+    crate::memory::enable_background_purging();
     let mut config = Config::new(DIRECTORY);
     config.listen = Some("127.0.0.1:0".into());
     config.allows_local_directory = true;

@@ -17,6 +17,7 @@ mod follow;
 mod interrupt;
 mod limits;
 mod member_error;
+#[cfg(feature = "jemalloc")]
 mod memory;
 mod open_files;
 mod providers;

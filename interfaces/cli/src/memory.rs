@@ -4,7 +4,7 @@
 //! different threads. With glibc's allocator, total CPU time is one eighth higher and peak memory
 //! varies between runs (see `docs/contributing/decisions/memory-from-jemalloc.md`).
 
-use std::{convert::Infallible, time::Duration};
+use std::time::Duration;
 
 use tikv_jemalloc_ctl::{epoch, raw, stats};
 use tikv_jemallocator::Jemalloc;
@@ -42,11 +42,10 @@ pub(crate) fn enable_background_purging() {
 /// Interval between memory usage log records.
 const LOG_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Logs memory usage periodically if the `anneal::memory` target is enabled at debug level. Never
-/// completes.
-pub(crate) async fn log_usage() -> Infallible {
+/// Logs memory usage periodically if the `anneal::memory` target is enabled at debug level.
+pub(crate) async fn log_usage() {
     if !tracing::enabled!(target: "anneal::memory", Level::DEBUG) {
-        return std::future::pending().await;
+        return;
     }
     loop {
         match read_usage() {

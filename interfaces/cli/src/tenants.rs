@@ -27,7 +27,7 @@ pub(crate) struct KeystoneIdentities(pub(crate) Arc<Keystone>);
 
 #[async_trait]
 impl Identities for KeystoneIdentities {
-    async fn validate_token(&self, token: &str) -> Result<Option<ExternalIdentity>, String> {
+    async fn whose(&self, token: &str) -> Result<Option<ExternalIdentity>, String> {
         Ok(self
             .0
             .validate_token(token)
@@ -40,7 +40,7 @@ impl Identities for KeystoneIdentities {
         Ok(holder.map(|holder| holder.project))
     }
 
-    async fn delegate(&self, token: &str) -> Result<Delegated, String> {
+    async fn hand_on(&self, token: &str) -> Result<Delegated, String> {
         let trust = self.0.trust(token).await?;
         Ok(Delegated {
             source: "openstack".to_owned(),

@@ -29,6 +29,11 @@ impl Delegated {
         serde_json::from_value(values.get(NAME)?.value.clone()).ok()
     }
 
+    #[doc(hidden)]
+    pub fn kept(values: &ParameterValues) -> Option<Self> {
+        Self::from_parameters(values)
+    }
+
     /// Returns a provider configuration that contains only these credentials.
     pub fn as_config(&self) -> Json {
         json!({ KEY: self.config })

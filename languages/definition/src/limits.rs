@@ -37,7 +37,7 @@ pub struct Limits {
     pub list_items: usize,
     /// Maximum number of steps spent on finding implicit dependencies. Each dependency found counts
     /// as a step.
-    pub implicit_dependencies: usize,
+    pub unwritten_dependencies: usize,
     /// Units of work that a [`Budget`](crate::Budget) allows for a template. A fixed amount is
     /// added for each resource. The default corresponds to about ten seconds.
     pub steps: u64,
@@ -96,6 +96,8 @@ impl Limits {
     /// The highest supported value of [`nesting`](Self::nesting). Parsing recurses to this depth
     /// and must fit on a default-sized thread stack.
     pub const MAX_NESTING: usize = 1024;
+    #[doc(hidden)]
+    pub const NESTING_MOST: usize = Self::MAX_NESTING;
 
     /// Returns the limit on the total number of resources inside nested templates and groups.
     ///
@@ -120,7 +122,7 @@ impl Default for Limits {
             compiled_bytes: 1024 * MIB,
             gathered_bytes: 256 * MIB,
             list_items: 1_000_000,
-            implicit_dependencies: 10_000_000,
+            unwritten_dependencies: 10_000_000,
             steps: 100_000_000,
             working_bytes: 1024 * MIB,
             problems: 100,

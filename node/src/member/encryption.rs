@@ -51,7 +51,7 @@ impl fmt::Debug for KeySource {
 pub enum KeyError {
     /// The key is missing, malformed, or does not match the stored data.
     #[error("{0} ({flags})", flags = KEY_OPTIONS)]
-    InvalidKey(SealError),
+    Unfit(SealError),
     /// The backup was encrypted with a key that was not supplied.
     #[error(transparent)]
     Backup(super::key::MissingKey),
@@ -59,12 +59,12 @@ pub enum KeyError {
     #[error(transparent)]
     Keys(SealError),
     /// The key file cannot be read.
-    #[error("--encryption-key-file {path}: {reason}")]
+    #[error("--encryption-key-file {path}: {why}")]
     File {
         /// Path of the key file.
         path: String,
         /// Description of the failure.
-        reason: String,
+        why: String,
     },
     /// The command given by `--encryption-key-command` failed.
     #[error("--encryption-key-command failed: {0}")]
@@ -77,7 +77,7 @@ impl From<SealError> for KeyError {
             SealError::TooShort(_)
             | SealError::Empty
             | SealError::NoKey(_)
-            | SealError::WrongKey(_) => Self::InvalidKey(error),
+            | SealError::WrongKey(_) => Self::Unfit(error),
             _ => Self::Keys(error),
         }
     }
@@ -180,9 +180,9 @@ impl Encryption {
             },
         };
         let masters = match read_keys(&source.from).await {
-            Err(KeyError::InvalidKey(reason)) => {
+            Err(KeyError::Unfit(reason)) => {
                 *last_version = current;
-                return Err(KeyError::InvalidKey(reason));
+                return Err(KeyError::Unfit(reason));
             }
             read => read?,
         };
@@ -252,7 +252,7 @@ pub(crate) async fn read_keys(from: &KeySource) -> Result<Vec<Master>, KeyError>
 fn key_file_error(path: &Path, reason: impl ToString) -> KeyError {
     KeyError::File {
         path: path.display().to_string(),
-        reason: reason.to_string(),
+        why: reason.to_string(),
     }
 }
 

@@ -37,7 +37,7 @@ pub(super) async fn initialize(
     channels: &Channels,
 ) -> Result<Identity, MemberError> {
     if log.last().is_some() {
-        return Err(MemberError::MissingIdentity);
+        return Err(MemberError::Nameless);
     }
     let identity = if config.join.is_empty() {
         founder_identity()
@@ -91,7 +91,7 @@ async fn join(
                 Err(status)
                     if matches!(status.code(), Code::Unimplemented | Code::AlreadyExists) =>
                 {
-                    return Err(MemberError::JoinRejected(status.message().into()));
+                    return Err(MemberError::NotLetIn(status.message().into()));
                 }
                 Err(status) => {
                     let reason = root_cause(&status);

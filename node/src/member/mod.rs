@@ -64,6 +64,8 @@ pub(crate) use encryption::read_keys;
 pub use encryption::{Encryption, KeyError, KeySource};
 pub use key::{MissingKey, stack_names};
 pub use parts::Context;
+#[doc(hidden)]
+pub use rebootstrap::{RebootstrapError as AnewError, RebootstrapSummary as Begun};
 pub use rebootstrap::{RebootstrapError, RebootstrapSummary, recover, restore, restore_keeping};
 
 pub use anneal_runtime::{engine::Part, host::Host};
@@ -112,14 +114,14 @@ pub enum MemberError {
     Certificates(#[from] TlsError),
     /// The data directory belongs to a different cluster than a configured peer does.
     #[error(
-        "cluster mismatch: the data directory belongs to cluster {own}, but {peer} is a member \
+        "cluster mismatch: the data directory belongs to cluster {own}, but {asked} is a member \
          of cluster {found}"
     )]
     OtherCluster {
         /// The cluster id stored in the data directory.
         own: String,
         /// Address of the peer that was contacted.
-        peer: String,
+        asked: String,
         /// The cluster id that the peer reported.
         found: String,
     },
@@ -128,23 +130,23 @@ pub enum MemberError {
         "{0}: a copy of a data directory cannot run alongside the original. To add a member, \
          start it with an empty data directory and --join HOST:PORT"
     )]
-    AlreadyRunning(String),
+    RunsAlready(String),
     /// The cluster was restored or recovered without this member.
     #[error("{0}")]
     LeftBehind(String),
     /// Restoring or recovering a cluster failed.
     #[error(transparent)]
-    Rebootstrap(#[from] RebootstrapError),
+    Anew(#[from] RebootstrapError),
     /// The data directory was rolled back: it lacks a vote or log entries that the member had
     /// acknowledged.
     #[error(transparent)]
     RolledBack(RolledBack),
     /// The cluster rejected the request to join.
     #[error("failed to join the cluster: {0}")]
-    JoinRejected(String),
+    NotLetIn(String),
     /// The data directory contains a log but no member identity.
     #[error("the data directory contains a log but no member identity")]
-    MissingIdentity,
+    Nameless,
     /// A component of the member failed to start.
     #[error("{0}")]
     Part(String),
@@ -267,7 +269,7 @@ impl Member {
             providers,
             frontend: Arc::new(languages::Languages),
             address,
-            previous_addresses: identity.before.clone().into(),
+            before: identity.before.clone().into(),
             draining: channel::Sender::new(false),
             sessions: Sessions::default(),
             stop: stop.clone(),

@@ -49,7 +49,7 @@ pub struct Context {
     /// The advertised `HOST:PORT`. Empty if the member has no listener.
     pub address: String,
     /// Member addresses of the previous cluster, if this cluster was restored or recovered.
-    pub previous_addresses: Arc<[String]>,
+    pub before: Arc<[String]>,
     /// Web UI sessions on this member.
     pub(crate) sessions: Sessions,
     /// Set to `true` when shutdown begins. No new action starts afterwards.
@@ -147,7 +147,7 @@ fn api_context(context: &Context) -> service::Context {
         providers: context.providers.clone(),
         data_dir: context.config.data_dir.clone(),
         host: context.host.clone(),
-        before: Arc::clone(&context.previous_addresses),
+        before: Arc::clone(&context.before),
         address: context.address.clone(),
         sessions: context.sessions.clone(),
         stop: context.stop.clone(),

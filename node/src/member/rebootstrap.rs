@@ -77,13 +77,13 @@ pub enum RebootstrapError {
          cluster would manage the same resources concurrently. Start this member normally \
          instead"
     )]
-    ClusterStillRunning(String),
+    Works(String),
     /// The operator asked to keep a token that the backup does not contain.
     #[error("the backup contains no token with the id {0}: check the value of --keep-token")]
     UnknownToken(String),
     /// The directory is not a member's data directory.
     #[error("{0} is not a member's data directory")]
-    NotADataDirectory(String),
+    NoMember(String),
 }
 
 /// Summary of a restored or recovered cluster.
@@ -99,12 +99,12 @@ pub struct RebootstrapSummary {
     pub resources: u64,
     /// Number of entries at the end of the old log that may not have been committed. The new
     /// cluster treats them as committed.
-    pub uncommitted: u64,
+    pub undecided: u64,
     /// Number of log entries that other members are known to have had, but that are missing from
     /// this member's log.
     pub missing: u64,
     /// The path to which the member's previous data directory was moved.
-    pub previous_dir: Option<PathBuf>,
+    pub before: Option<PathBuf>,
     /// Tokens of the previous cluster that the new cluster does not accept.
     pub revoked_tokens: Vec<Token>,
     /// Tokens of the previous cluster that stay valid.
@@ -197,11 +197,11 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
     let channels = channels.ok().map(Channels::new);
     let target = &config.data_dir;
     if !target.join("VERSION").exists() {
-        return Err(RebootstrapError::NotADataDirectory(target.display().to_string()).into());
+        return Err(RebootstrapError::NoMember(target.display().to_string()).into());
     }
     let directory = Arc::new(DataDirectory::open(target)?);
     let (log, mut member_files) = open_offline(&directory, config).await?;
-    let identity = log.identity()?.ok_or(MemberError::MissingIdentity)?;
+    let identity = log.identity()?.ok_or(MemberError::Nameless)?;
     let committed = log.committed()?.max(member_files.position().last);
     let last = log.last().map_or(0, |last| last.index);
     let roster = Roster::open(super::addressee(&identity), log.clone())?;
@@ -212,7 +212,7 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
         && let Some(live_address) =
             find_member_with_leader(&channels, &identity.cluster_id, known.clone()).await
     {
-        return Err(RebootstrapError::ClusterStillRunning(live_address).into());
+        return Err(RebootstrapError::Works(live_address).into());
     }
     let promised = roster.message().sightings.into_iter();
     let promised = promised.filter_map(|sighting| Some(sighting.promise?.last_log_index));
@@ -241,7 +241,7 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
     let kept = (&RetainedCredentials::all(), by);
     let mut summary =
         bootstrap_from_rows(&staging, config, &identity.cluster_id, known, kept, audit).await?;
-    summary.uncommitted = last.saturating_sub(committed.map_or(0, |committed| committed.index));
+    summary.undecided = last.saturating_sub(committed.map_or(0, |committed| committed.index));
     summary.missing = promised.saturating_sub(last);
 
     let previous_dir = sibling_path(target, &format!("before-{}", summary.index));
@@ -256,7 +256,7 @@ pub async fn recover(config: &Config, by: &str) -> Result<RebootstrapSummary, Me
         tracing::warn!(path = %previous_dir.display(), %error, "failed to mark the previous data \
              directory as unusable");
     }
-    summary.previous_dir = Some(previous_dir);
+    summary.before = Some(previous_dir);
     Ok(summary)
 }
 

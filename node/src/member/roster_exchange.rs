@@ -148,7 +148,7 @@ pub(super) async fn check_with_peers(
                 tracing::error!("{}", duplicate_cluster_message(&new_member_address));
             }
             // All peers have been contacted. If any of them showed that the data directory was
-            // rolled back, fail now. This error is reported last because `AlreadyRunning`, which a
+            // rolled back, fail now. This error is reported last because `RunsAlready`, which a
             // later peer could cause, is more useful to the operator.
             return rolled_back.map_or(Ok(()), |error| Err(MemberError::RolledBack(error)));
         }
@@ -160,7 +160,7 @@ pub(super) async fn check_with_peers(
             let peer = match response {
                 Ok(peer) => peer,
                 Err(status) if status.code() == Code::AlreadyExists => {
-                    return Err(MemberError::AlreadyRunning(status.message().into()));
+                    return Err(MemberError::RunsAlready(status.message().into()));
                 }
                 Err(status) => {
                     tracing::debug!(address, error = status.message(), "roster exchange failed");
@@ -177,14 +177,14 @@ pub(super) async fn check_with_peers(
                 if configured_addresses(config).any(|named| named == address) {
                     return Err(MemberError::OtherCluster {
                         own: identity.cluster_id.clone(),
-                        peer: address,
+                        asked: address,
                         found: peer.cluster_id,
                     });
                 }
                 continue;
             }
             if peer.member_id == identity.member_id {
-                return Err(MemberError::AlreadyRunning(already_running_message(
+                return Err(MemberError::RunsAlready(already_running_message(
                     peer.member_id,
                     &address,
                 )));

@@ -87,7 +87,7 @@ pub(crate) fn manual_upgrade_config(directory: &Path, join: &[&str]) -> Config {
 fn custom_settings() -> Settings {
     Settings {
         items_per_entry: 7,
-        notifications_per_entry: 9,
+        tells_per_entry: 9,
         ..Settings::default()
     }
 }
@@ -124,7 +124,7 @@ async fn log_without_settings_uses_first_release_defaults() {
     propose(&[&member], allocate()).await;
     let settings = member.replica().read(|state| state.settings().clone());
     assert_eq!(
-        (settings.items_per_entry, settings.notifications_per_entry),
+        (settings.items_per_entry, settings.tells_per_entry),
         (500, 2_500)
     );
     assert_eq!(

@@ -229,7 +229,7 @@ async fn copy_is_rejected_while_original_keeps_running() {
     .await;
     let term = first.replica().cluster().term;
     let error = start_error(config(fixture.old.path(), &[])).await;
-    assert!(matches!(error, MemberError::AlreadyRunning(_)), "{error}");
+    assert!(matches!(error, MemberError::RunsAlready(_)), "{error}");
     let id = second.replica().member_id();
     let expected = format!("member {id} is already running at {}", second.address());
     assert!(error.to_string().contains(&expected), "{error}");
@@ -256,7 +256,7 @@ async fn copy_of_single_member_is_rejected() {
     };
     let member = start(original).await;
     let error = start_error(config(duplicate.path(), &[])).await;
-    assert!(matches!(error, MemberError::AlreadyRunning(_)), "{error}");
+    assert!(matches!(error, MemberError::RunsAlready(_)), "{error}");
     member.shutdown().await.unwrap();
     // Once the original member has stopped, a member can start from the copied data directory.
     let moved = start(config(duplicate.path(), &[])).await;

@@ -29,7 +29,7 @@ use crate::limits::{MemberLimits, TemplateLimits};
 use crate::member_error::failure;
 #[cfg(feature = "openstack")]
 use crate::tenants::KeystoneIdentities;
-use crate::{encryption_key, log, memory, output, providers, traces};
+use crate::{encryption_key, log, output, providers, traces};
 
 /// Arguments of `anneal serve`.
 #[derive(Debug, Args)]
@@ -212,7 +212,11 @@ struct TimingArgs {
 impl Serve {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         log::init_for_serve();
-        memory::enable_background_purging();
+        #[cfg(feature = "jemalloc")]
+        {
+            crate::memory::enable_background_purging();
+            tokio::spawn(crate::memory::log_usage());
+        }
         let clock_file = self.test_clock.clone();
         #[cfg(feature = "failpoints")]
         let _armed = anneal_node::failpoint::arm();
@@ -228,8 +232,13 @@ impl Serve {
         #[cfg(not(feature = "openstack"))]
         let registry = providers::registry();
         let data_dir = config.data_dir.display().to_string();
-        let address = config.advertise.as_ref().or(config.listen.as_ref());
-        let traces = traces::start(address.map_or("", String::as_str))?;
+        #[cfg(feature = "otlp")]
+        let traces = {
+            let address = config.advertise.as_ref().or(config.listen.as_ref());
+            traces::start(address.map_or("", String::as_str))?
+        };
+        #[cfg(not(feature = "otlp"))]
+        traces::warn_if_configured();
         let mut interrupts = Interrupts::listen()?;
         let mut hang_ups = HangUps::listen()?;
         let member = tokio::select! {
@@ -246,7 +255,6 @@ impl Serve {
         tokio::select! {
             () = interrupts.next() => {}
             never = test_clock::serve(member.replica(), clock_file.as_deref()) => match never {},
-            never = memory::log_usage() => match never {},
             never = hang_ups.on_each(|| member.reload()) => match never {},
             reason = member.failed() => return Err(match member.is_left_out() {
                 true => Failure::Excluded(reason),
@@ -258,6 +266,7 @@ impl Serve {
         );
         let shutdown = async {
             let shutdown = member.shutdown().await;
+            #[cfg(feature = "otlp")]
             if let Some(traces) = traces {
                 traces.shutdown().await;
             }
@@ -312,7 +321,7 @@ impl Serve {
         let (every, keep) = (self.backup.backup_every, self.backup.backup_keep);
         config.backups = self.backup.backup_dir.map(|directory| BackupSchedule {
             directory,
-            interval: every,
+            every,
             keep: keep as usize,
         });
         config.leases = LeaseSettings {

@@ -218,7 +218,7 @@ pub(crate) fn add(
         ..exceeded
     };
     let mut pairs = rules
-        .pairs(all(), all(), &bodies, limits.implicit_dependencies)
+        .pairs(all(), all(), &bodies, limits.unwritten_dependencies)
         .map_err(at)?;
     let name = |rank: usize| resources[by_name[rank]].name.as_str();
     let mut written: (usize, BTreeSet<&str>) = (usize::MAX, BTreeSet::new());

@@ -183,7 +183,7 @@ fn search_for_implicit_dependencies_is_bounded() {
         ));
     }
     let limits = Limits {
-        implicit_dependencies: 1_600,
+        unwritten_dependencies: 1_600,
         ..Limits::default()
     };
     let error = compiled(&resources, &limits).unwrap_err();

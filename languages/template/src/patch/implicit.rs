@@ -78,7 +78,7 @@ fn find(
             type_name,
             body,
         });
-    let limit = stack.scope.limits.implicit_dependencies;
+    let limit = stack.scope.limits.unwritten_dependencies;
     let pairs = rules.pairs(after(), all().chain(stored), &bodies, limit);
     let pairs = pairs.map_err(|exceeded| LimitExceeded {
         // An index past the end of `resources` denotes an existing resource that is not part of the

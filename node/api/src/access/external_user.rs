@@ -22,14 +22,14 @@ pub trait Identities: fmt::Debug + Send + Sync {
     /// # Errors
     ///
     /// Returns an error message if the service cannot be reached.
-    async fn validate_token(&self, token: &str) -> Result<Option<ExternalIdentity>, String>;
+    async fn whose(&self, token: &str) -> Result<Option<ExternalIdentity>, String>;
 
     /// Delegates the token owner's permissions to the cluster. The delegation outlives the token.
     ///
     /// # Errors
     ///
     /// Returns an error message if the service rejects the request or cannot be reached.
-    async fn delegate(&self, token: &str) -> Result<Delegated, String>;
+    async fn hand_on(&self, token: &str) -> Result<Delegated, String>;
 
     /// Returns the only namespace that the token's delegated permissions are valid for, or `None`
     /// if they are not limited to a namespace.
@@ -71,7 +71,7 @@ impl ExternalUser {
         identities: Arc<dyn Identities>,
         token: String,
     ) -> Result<Self, Status> {
-        let identity = identities.validate_token(&token).await;
+        let identity = identities.whose(&token).await;
         let identity = identity.map_err(|why| {
             anneal_telemetry::warn!(%why, "failed to validate a token with the identity service");
             Status::unavailable(format!(
@@ -97,9 +97,9 @@ impl ExternalUser {
     ///
     /// # Errors
     ///
-    /// See [`Identities::delegate`].
+    /// See [`Identities::hand_on`].
     pub(crate) async fn delegate(&self) -> Result<Delegated, String> {
-        self.identities.delegate(&self.token).await
+        self.identities.hand_on(&self.token).await
     }
 
     /// Returns `true` if this user's credentials cannot be delegated to a stack in `namespace`,

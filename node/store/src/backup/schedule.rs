@@ -25,7 +25,7 @@ pub struct BackupSchedule {
     /// Directory to which backups are written.
     pub directory: PathBuf,
     /// Time between consecutive backups.
-    pub interval: Duration,
+    pub every: Duration,
     /// Number of backups to retain.
     pub keep: usize,
 }
@@ -52,7 +52,7 @@ async fn backup_loop(
         let elapsed =
             newest_backup_time(&backups.directory).and_then(|created| created.elapsed().ok());
         let wait = elapsed.map_or(Duration::ZERO, |elapsed| {
-            backups.interval.saturating_sub(elapsed)
+            backups.every.saturating_sub(elapsed)
         });
         tokio::time::sleep(wait).await;
         let alarms = replica.alarms();
@@ -63,7 +63,7 @@ async fn backup_loop(
                 BACKUP_FAILED_ALARM,
                 "backups are suspended because no leader is known".into(),
             );
-            tokio::time::sleep(RETRY_DELAY.min(backups.interval)).await;
+            tokio::time::sleep(RETRY_DELAY.min(backups.every)).await;
             continue;
         }
         let (replica, data_dir, to) = (replica.clone(), data_dir.to_owned(), backups.clone());
@@ -80,7 +80,7 @@ async fn backup_loop(
                     BACKUP_FAILED_ALARM,
                     format!("failed to create a backup in {directory}: {error}"),
                 );
-                tokio::time::sleep(RETRY_DELAY.min(backups.interval)).await;
+                tokio::time::sleep(RETRY_DELAY.min(backups.every)).await;
             }
         }
     }

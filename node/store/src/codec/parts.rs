@@ -321,7 +321,7 @@ pub(super) fn settings(settings: &Settings) -> proto::Settings {
         permanent_attempts: settings.permanent_attempts,
         conflict_attempts: settings.conflict_attempts,
         items_per_entry: Some(settings.items_per_entry),
-        tells_per_entry: Some(settings.notifications_per_entry),
+        tells_per_entry: Some(settings.tells_per_entry),
     }
 }
 
@@ -339,9 +339,7 @@ pub(super) fn read_settings(settings: Option<proto::Settings>) -> Result<Setting
         permanent_attempts: settings.permanent_attempts,
         conflict_attempts: settings.conflict_attempts,
         items_per_entry: settings.items_per_entry.unwrap_or(defaults.items_per_entry),
-        notifications_per_entry: settings
-            .tells_per_entry
-            .unwrap_or(defaults.notifications_per_entry),
+        tells_per_entry: settings.tells_per_entry.unwrap_or(defaults.tells_per_entry),
     })
 }
 

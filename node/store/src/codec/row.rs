@@ -111,7 +111,7 @@ fn cluster(row: &ClusterRow) -> proto::ClusterRow {
             .filter(|value| differs(value, defaults.items_per_entry));
         settings.tells_per_entry = settings
             .tells_per_entry
-            .filter(|value| differs(value, defaults.notifications_per_entry));
+            .filter(|value| differs(value, defaults.tells_per_entry));
     }
     proto::ClusterRow {
         last_resource: row.last_resource,

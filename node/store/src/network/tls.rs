@@ -51,12 +51,12 @@ pub struct TlsFiles {
 
 /// Error returned when a certificate or key file cannot be used.
 #[derive(Debug, thiserror::Error)]
-#[error("cannot use {path}: {reason}")]
+#[error("cannot use {path}: {why}")]
 pub struct TlsError {
     /// Path of the offending file.
     pub path: String,
     /// Description of the problem and how to fix it.
-    pub reason: String,
+    pub why: String,
 }
 
 /// TLS configuration of a member. Clones share the loaded certificates.
@@ -287,7 +287,7 @@ fn certificates(path: &Path, text: &[u8]) -> Result<Vec<CertificateDer<'static>>
 fn unusable(path: &Path, reason: impl fmt::Display) -> TlsError {
     TlsError {
         path: path.display().to_string(),
-        reason: reason.to_string(),
+        why: reason.to_string(),
     }
 }
 

@@ -73,7 +73,7 @@ impl MemberObservation {
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "the data directory is missing writes that member {member_id} has acknowledged: member \
-     {reported_by} recorded entry {} in term {}, but the local log ends at entry {} in term {}. \
+     {told_by} recorded entry {} in term {}, but the local log ends at entry {} in term {}. \
      The directory was restored from a copy, or the disk lost writes. This member cannot rejoin \
      as is: while the other members are running, remove it with `anneal cluster remove \
      {member_id}`, then start it with an empty data directory and --join HOST:PORT",
@@ -83,9 +83,9 @@ pub struct RolledBack {
     /// ID of the member that was rolled back.
     pub member_id: u64,
     /// ID of the peer that reported the discrepancy.
-    pub reported_by: u64,
+    pub told_by: u64,
     /// The Raft vote and log index that the member had acknowledged earlier, according to the peer
-    /// `reported_by`.
+    /// `told_by`.
     pub promised: Promise,
     /// The Raft vote and last log index that the member's files actually contain.
     pub found: Promise,
@@ -326,7 +326,7 @@ impl Roster {
         }
         Err(RolledBack {
             member_id: me,
-            reported_by: received.member_id,
+            told_by: received.member_id,
             promised,
             found,
         })

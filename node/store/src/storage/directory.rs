@@ -48,18 +48,18 @@ pub enum DirectoryError {
         known: u32,
     },
     /// The member stopped permanently and marked the directory as unusable.
-    #[error("the data directory {path} must not be used again: {reason}")]
+    #[error("the data directory {path} must not be used again: {why}")]
     Closed {
         path: String,
         /// The reason recorded in the `CLOSED` file.
-        reason: String,
+        why: String,
     },
     /// The directory contains files that were not written by a member.
-    #[error("{path} is not a data directory: {reason}")]
+    #[error("{path} is not a data directory: {why}")]
     Foreign {
         path: String,
         /// Description of the unexpected contents.
-        reason: String,
+        why: String,
     },
     /// The directory cannot be created, read or written.
     #[error("the data directory {path} cannot be used: {source}")]
@@ -154,7 +154,7 @@ impl DataDirectory {
             Ok(reason) => {
                 return Err(DirectoryError::Closed {
                     path: path.display().to_string(),
-                    reason: reason.trim().to_owned(),
+                    why: reason.trim().to_owned(),
                 });
             }
         }
@@ -248,7 +248,7 @@ fn check_format(directory: &Path) -> Result<u32, DirectoryError> {
         Ok(found) => Ok(found),
         Err(_) => Err(DirectoryError::Foreign {
             path,
-            reason: "the VERSION file does not contain a number".into(),
+            why: "the VERSION file does not contain a number".into(),
         }),
     }
 }
@@ -264,11 +264,11 @@ fn initialize(directory: &Path) -> Result<u32, DirectoryError> {
     for entry in fs::read_dir(directory).map_err(io)? {
         let name = entry.map_err(io)?.file_name();
         if name != "LOCK" && name != "VERSION.new" {
-            let reason = format!(
+            let why = format!(
                 "the directory contains {} but no VERSION file",
                 Path::new(&name).display()
             );
-            return Err(DirectoryError::Foreign { path, reason });
+            return Err(DirectoryError::Foreign { path, why });
         }
     }
     let format = format_of(0);

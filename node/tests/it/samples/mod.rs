@@ -111,16 +111,16 @@ pub(crate) fn settings() -> Settings {
         permanent_attempts: 8,
         conflict_attempts: 9,
         items_per_entry: 10,
-        notifications_per_entry: 11,
+        tells_per_entry: 11,
     }
 }
 
 /// Returns sample settings that the first release's format can represent. That format has no
-/// `items_per_entry` or `notifications_per_entry`, so both fields get that release's fixed values.
+/// `items_per_entry` or `tells_per_entry`, so both fields get that release's fixed values.
 pub(crate) fn first_release_settings() -> Settings {
     Settings {
         items_per_entry: 500,
-        notifications_per_entry: 2500,
+        tells_per_entry: 2500,
         ..settings()
     }
 }

@@ -136,7 +136,7 @@ impl Sim {
             permanent_attempts: 1,
             conflict_attempts: 2,
             items_per_entry: self.config.per_entry,
-            notifications_per_entry: self.config.per_entry,
+            tells_per_entry: self.config.per_entry,
             max_resources: self.config.max_resources,
         };
         self.propose(CommandKind::ClusterSettings { request, settings })?;

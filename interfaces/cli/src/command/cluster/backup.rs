@@ -348,9 +348,9 @@ fn print_new_cluster(
             last_log_index: cluster.index,
             stacks: cluster.stacks,
             resources: cluster.resources,
-            undecided: cluster.uncommitted,
+            undecided: cluster.undecided,
             missing: cluster.missing,
-            before: cluster.previous_dir,
+            before: cluster.before,
             revoked_tokens,
             kept_tokens,
             certificates_revoked,
@@ -364,8 +364,8 @@ fn print_new_cluster(
         resources = text::pluralize(cluster.resources, "resource"),
         index = cluster.index,
     ))?;
-    if cluster.uncommitted > 0 {
-        out.line(&match cluster.uncommitted {
+    if cluster.undecided > 0 {
+        out.line(&match cluster.undecided {
             1 => "the last log entry may not have been committed by a quorum; it is now treated \
              as committed"
                 .to_owned(),
@@ -385,7 +385,7 @@ fn print_new_cluster(
             },
         ))?;
     }
-    if let Some(before) = cluster.previous_dir {
+    if let Some(before) = cluster.before {
         out.line(&format!(
             "the previous files were saved in {}",
             before.display()

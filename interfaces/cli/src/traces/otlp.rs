@@ -1,7 +1,6 @@
-//! Exports a member's traces over OTLP, configured by the standard OpenTelemetry environment
-//! variables. Tracing is disabled unless an endpoint is set.
+//! The OTLP exporter, over gRPC or HTTP.
 
-use std::{env, time::Duration};
+use std::time::Duration;
 
 use anneal_provider::client_for;
 use async_trait::async_trait;
@@ -15,12 +14,9 @@ use opentelemetry_otlp::{
 use opentelemetry_sdk::{Resource, trace::SdkTracerProvider};
 use tokio::{runtime::Handle, task::spawn_blocking};
 
+use super::{endpoint, first_env_var, non_empty_env_var};
 use crate::exit::{Failure, Outcome};
 
-const ENDPOINTS: [&str; 2] = [
-    "OTEL_EXPORTER_OTLP_TRACES_ENDPOINT",
-    "OTEL_EXPORTER_OTLP_ENDPOINT",
-];
 const PROTOCOLS: [&str; 2] = [
     "OTEL_EXPORTER_OTLP_TRACES_PROTOCOL",
     "OTEL_EXPORTER_OTLP_PROTOCOL",
@@ -39,10 +35,7 @@ pub(crate) struct Traces(SdkTracerProvider);
 ///
 /// Returns an error if the protocol is unsupported or the exporter cannot be created.
 pub(crate) fn start(address: &str) -> Outcome<Option<Traces>> {
-    let is_off = non_empty_env_var("OTEL_SDK_DISABLED")
-        .is_some_and(|it| it.eq_ignore_ascii_case("true"))
-        || non_empty_env_var("OTEL_TRACES_EXPORTER").is_some_and(|it| it == "none");
-    let Some(endpoint) = first_env_var(ENDPOINTS).filter(|_| !is_off) else {
+    let Some(endpoint) = endpoint() else {
         return Ok(None);
     };
     let exporter = exporter(&endpoint)?;
@@ -57,7 +50,7 @@ pub(crate) fn start(address: &str) -> Outcome<Option<Traces>> {
         .with_resource(resource.build())
         .build();
     let tracer = BoxedTracer::new(Box::new(provider.tracer("anneal")));
-    anneal_node::seen::traces::install_tracer(tracer);
+    anneal_node::telemetry::traces::install_tracer(tracer);
     Ok(Some(Traces(provider)))
 }
 
@@ -123,12 +116,4 @@ impl HttpClient for OtlpHttpClient {
         });
         posted.await?
     }
-}
-
-fn non_empty_env_var(name: &str) -> Option<String> {
-    env::var(name).ok().filter(|value| !value.is_empty())
-}
-
-fn first_env_var(names: [&str; 2]) -> Option<String> {
-    names.into_iter().find_map(non_empty_env_var)
 }
