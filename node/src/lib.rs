@@ -2,7 +2,7 @@
 //!
 //! The store, planner, runtime and API are separate crates. [`member`] wires them together and
 //! controls their startup and shutdown, without depending on their internals. The other modules
-//! re-export those crates, so a program that embeds a member only needs to depend on `anneal-node`.
+//! re-export those crates for programs that embed a member.
 //!
 //! The embedding API is stable: [`Config`] and the types of its fields, [`Member`], and the
 //! functions and errors in [`member`]. A member's components, such as the replica and the

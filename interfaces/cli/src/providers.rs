@@ -25,7 +25,8 @@ fn built_in() -> Registry {
     let companion = Companion::this_program();
     let mut registry = Registry::built_in(&companion);
     let provisioners = Arc::new(BuiltInProvisioners::new(&companion));
-    let hosts = TerraformProviders::new(&companion, warn).with_provisioners(provisioners);
+    let hosts =
+        TerraformProviders::with_warning_handler(&companion, warn).with_provisioners(provisioners);
     registry.set_hosts(Arc::new(hosts));
     registry
 }

@@ -37,7 +37,7 @@ impl ProviderPlugins {
             Some((block.labels.first()?.to_string(), version))
         });
         Self {
-            providers: TerraformProviders::new(&Companion::this_program(), warn),
+            providers: TerraformProviders::with_warning_handler(&Companion::this_program(), warn),
             resolved: BTreeMap::new(),
             locked: locked.collect(),
         }

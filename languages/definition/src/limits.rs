@@ -63,6 +63,11 @@ impl Allowance {
         Self(Some(Arc::new(approve)))
     }
 
+    #[doc(hidden)]
+    pub fn asked_of(approve: impl Fn(usize) -> bool + Send + Sync + 'static) -> Self {
+        Self::from_fn(approve)
+    }
+
     /// Requests `bytes` of additional memory, and returns whether the request was approved.
     pub fn grants(&self, bytes: usize) -> bool {
         self.0.as_ref().is_none_or(|approve| approve(bytes))

@@ -3,9 +3,7 @@
 //! Detection is based on string matching, so it works regardless of how a secret passed through the
 //! provider.
 
-use std::ops::Range;
-
-use anneal_provider::{Values, truncate};
+use anneal_provider::{Values, redact};
 use serde_json::Value as Json;
 
 /// Minimum length for substring matching. A shorter secret would match by chance, so it must equal
@@ -89,70 +87,21 @@ pub fn contains_secret(value: &Json, secrets: &[String]) -> bool {
     found
 }
 
-/// Replaces all secrets in a message with `***`, including secrets that were cut short by
-/// [`truncate`].
+/// Replaces all secrets in a message with `***`.
 pub fn masked(text: String, secrets: &[String]) -> String {
     if secrets.contains(&text) {
         return MASK.to_owned();
     }
-    // Find every match first, because masking a secret could break up an overlapping secret.
-    let mut matches = Vec::new();
-    let pieces = truncated_pieces(&text);
-    for secret in secrets.iter().filter(|secret| is_distinctive(secret)) {
-        // Providers often trim their output, or quote their input as JSON.
-        let quoted = Json::from(secret.as_str()).to_string();
-        let mut forms = vec![secret.trim(), secret, &quoted[1..quoted.len() - 1]];
-        forms.dedup();
-        for form in forms.into_iter().filter(|form| is_distinctive(form)) {
-            matches.extend(text.match_indices(form).map(|(at, _)| at..at + form.len()));
-            for piece in &pieces {
-                matches.extend(fragments(&text, piece.clone(), form));
-            }
-        }
-    }
-    matches.sort_unstable_by_key(|found| found.start);
-    let (mut masked, mut end) = (String::new(), 0);
-    for found in matches {
-        if found.start >= end {
-            masked.extend([&text[end..found.start], MASK]);
-        }
-        end = end.max(found.end);
-    }
-    masked + &text[end..]
+    redact(
+        &text,
+        secrets.iter().filter(|secret| is_distinctive(secret)),
+        MASK,
+    )
 }
 
 /// Returns whether `text` is long enough that a substring match is unlikely to be a coincidence.
 fn is_distinctive(text: &str) -> bool {
     text.chars().nth(MIN_SUBSTRING_CHARS - 1).is_some()
-}
-
-/// Returns the ranges of `text` that lie before, between and after truncation markers.
-fn truncated_pieces(text: &str) -> Vec<Range<usize>> {
-    let mut pieces = Vec::new();
-    for marker in truncate::MARKERS {
-        let mut start = 0;
-        for piece in text.split(marker).filter(|piece| piece.len() < text.len()) {
-            pieces.push(start..start + piece.len());
-            start += piece.len() + marker.len();
-        }
-    }
-    pieces
-}
-
-/// Finds the end of `secret` at the start of a piece of `text`, and the start of `secret` at the end
-/// of the piece. The start and the end of `text` itself are not cuts, so they are not searched.
-fn fragments(text: &str, range: Range<usize>, secret: &str) -> impl Iterator<Item = Range<usize>> {
-    let Range { start, end } = range;
-    let piece = &text[range];
-    let lengths = (1..=piece.len().min(secret.len())).rev();
-    let mut heads = lengths.clone().filter_map(|length| piece.get(..length));
-    let mut tails = lengths.filter_map(|length| piece.get(piece.len() - length..));
-    let head = heads.find(|head| start > 0 && secret.ends_with(head));
-    let tail = tails.find(|tail| end < text.len() && secret.starts_with(tail));
-    let head = head.map(|head| start..start + head.len());
-    let tail = tail.map(|tail| end - tail.len()..end);
-    let found = head.into_iter().chain(tail);
-    found.filter(|found| is_distinctive(&text[found.clone()]))
 }
 
 /// Calls `visit` for every string and number in `value`. Nulls, booleans and empty strings cannot
@@ -170,6 +119,7 @@ fn visit_scalars(value: &Json, visit: &mut impl FnMut(&str)) {
 
 #[cfg(test)]
 mod tests {
+    use anneal_provider::truncate;
     use serde_json::json;
 
     use super::*;

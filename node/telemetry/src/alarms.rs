@@ -11,7 +11,7 @@ use std::{
 use crate::clock::now_ms;
 
 /// Log target of this module, which operators use in `ANNEAL_LOG` filters.
-const LOG_TARGET: &str = "anneal_node::telemetry::alarms";
+const LOG_TARGET: &str = "anneal_node::seen::alarms";
 
 /// Name of the alarm for actions that wait for an operator's approval. The alarm's text contains
 /// stack names, so the API restricts who can read the text.

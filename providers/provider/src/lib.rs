@@ -35,6 +35,7 @@ mod process;
 mod process_id;
 mod provider;
 mod read_values;
+mod redact;
 mod registry;
 mod request;
 mod sandbox;
@@ -80,6 +81,7 @@ pub use name::{is_physical_name_of, physical_name};
 pub use path::{PropertyPath, Step};
 pub use process::ProcessProvider;
 pub use provider::Provider;
+pub use redact::redact;
 pub use registry::{DuplicateTypeError, Registry};
 pub use request::{
     ActionKind, Aim, Applied, ApplyRequest, ConstraintCheck, ContinueDeleteRequest, Diagnostic,

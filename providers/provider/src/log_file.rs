@@ -227,11 +227,11 @@ impl LogFile {
 /// Drops the first line of `end`, the tail of a log, because that line may start in the middle of a
 /// secret. If `end` has only one line, the line is kept and marked as truncated.
 fn skip_partial_line(end: &[u8]) -> String {
-    let end = String::from_utf8_lossy(end);
-    match end.split_once('\n') {
+    let text = String::from_utf8_lossy(end);
+    match text.split_once('\n') {
         Some((_, rest)) if !rest.is_empty() => rest.to_owned(),
-        _ if matches!(&*end, "" | "\n") => end.into_owned(),
-        _ => format!("{ELLIPSIS}{end}"),
+        _ if matches!(&*text, "" | "\n") => text.into_owned(),
+        _ => truncate::decode_tail(end),
     }
 }
 

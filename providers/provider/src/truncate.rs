@@ -1,15 +1,15 @@
 //! Shortens output that is quoted in an error message.
 //!
 //! The member masks secrets after the provider returns, when truncation may already have removed
-//! part of a secret. The member finds the remaining part only if that part touches one of the
-//! [`MARKERS`], so every cut must be marked.
+//! part of a secret. [`redact`](crate::redact()) finds the remaining part only next to an ellipsis,
+//! so every cut must be marked.
 
 /// Replaces the omitted start or end of a string.
 pub(crate) const ELLIPSIS: &str = "…";
 /// Replaces the omitted middle of a long message.
 pub(crate) const OMITTED_MIDDLE: &str = "\n[…]\n";
 /// The strings that mark omitted text.
-pub const MARKERS: [&str; 2] = [ELLIPSIS, OMITTED_MIDDLE];
+pub(crate) const MARKERS: [&str; 2] = [ELLIPSIS, OMITTED_MIDDLE];
 
 /// Returns the start of `text`, followed by an ellipsis if the rest was omitted. The ellipsis
 /// counts towards `max_bytes`.
@@ -31,6 +31,16 @@ pub fn tail(text: &str, max_bytes: usize) -> String {
     format!("{ELLIPSIS}{}", &text[start..])
 }
 
+/// Decodes output whose start was discarded, and marks the cut with an ellipsis.
+pub fn decode_tail(bytes: &[u8]) -> String {
+    // The cut may have split a character.
+    let text = String::from_utf8_lossy(bytes);
+    format!(
+        "{ELLIPSIS}{}",
+        text.trim_start_matches(char::REPLACEMENT_CHARACTER)
+    )
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -40,5 +50,6 @@ mod tests {
         assert_eq!([head("äöüß", 8), tail("äöüß", 8)], ["äöüß", "äöüß"]);
         assert_eq!([head("äöüß", 7), tail("äöüß", 7)], ["äö…", "…üß"]);
         assert_eq!([head("äöüß", 6), tail("äöüß", 6)], ["ä…", "…ß"]);
+        assert_eq!(decode_tail(&"äöüß".as_bytes()[3..]), "…üß");
     }
 }

@@ -14,7 +14,7 @@ use anneal_node::{
 };
 use anneal_provider::Registry;
 use anneal_statemachine::command::Settings;
-use anneal_template::{Delegated, Limits};
+use anneal_template::{Allowance, Delegated, Limits};
 
 #[derive(Debug)]
 struct RejectAll;
@@ -42,6 +42,7 @@ fn config(directory: &Path) -> Config {
     config.settings.tells_per_entry = Settings::unsaid().tells_per_entry;
     config.limits.unwritten_dependencies = 1000;
     config.limits.nesting = Limits::NESTING_MOST;
+    config.limits.memory = Allowance::asked_of(|_| true);
     config
 }
 

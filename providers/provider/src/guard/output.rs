@@ -61,14 +61,13 @@ impl Tail {
         String::from_utf8_lossy(&bytes).into_owned()
     }
 
-    /// Like [`Self::text`], but with secrets masked. Masking comes before truncating to `max`
-    /// bytes, because a truncated secret would no longer be recognized.
+    /// Like [`Self::text`], but with secrets masked. An ellipsis marks omitted output.
     pub(super) fn masked_text(&self, max: usize, mask: &SecretMask) -> String {
-        let mut text = mask.text(&self.text(usize::MAX));
+        let mut text = self.text(usize::MAX);
         if self.lock().truncated {
-            text.insert_str(0, truncate::ELLIPSIS);
+            text = truncate::decode_tail(text.as_bytes());
         }
-        truncate::tail(&text, max)
+        truncate::tail(&mask.text(&text), max)
     }
 
     /// Returns the last non-blank line. Returns `None` if the output is blank or the start of that

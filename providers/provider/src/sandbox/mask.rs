@@ -3,16 +3,16 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-const MASK: &[u8] = b"******";
-/// Minimum length of a secret that is masked in output. Shorter secrets would match unrelated text.
-const SECRET_MIN_BYTES: usize = 4;
+use crate::redact::{SECRET_MIN_BYTES, redact};
+
+const MASK: &str = "******";
 
 /// Masks secrets in a stream, including secrets that span several chunks.
 #[derive(Clone, Default)]
 pub(crate) struct SecretMask {
     /// The secrets to mask, longest first. If one secret is a prefix of another, the longer secret
     /// must match first, or its remainder would stay visible.
-    secrets: Vec<Vec<u8>>,
+    secrets: Vec<String>,
     /// Trailing bytes that are withheld until the next chunk, because they may be the start of a
     /// secret.
     pending: Vec<u8>,
@@ -21,7 +21,7 @@ pub(crate) struct SecretMask {
 impl SecretMask {
     pub(crate) fn new(secrets: &BTreeMap<String, String>) -> Self {
         let values = secrets.values().map(|value| value.trim().into());
-        let mut secrets: Vec<Vec<u8>> = values.collect();
+        let mut secrets: Vec<String> = values.collect();
         secrets.retain(|secret| secret.len() >= SECRET_MIN_BYTES);
         secrets.sort_by_key(|secret| Reverse(secret.len()));
         let pending = Vec::new();
@@ -30,7 +30,7 @@ impl SecretMask {
 
     /// Masks a complete string.
     pub(crate) fn text(&self, text: &str) -> String {
-        String::from_utf8_lossy(&self.scan(text.as_bytes(), true).0).into_owned()
+        redact(text, &self.secrets, MASK)
     }
 
     /// Adds a chunk of the stream and returns the masked output. Withholds any trailing bytes that
@@ -56,16 +56,16 @@ impl SecretMask {
     fn scan(&self, input: &[u8], is_complete: bool) -> (Vec<u8>, usize) {
         let (mut masked, mut rest) = (Vec::with_capacity(input.len()), input);
         while let Some(&first) = rest.first() {
-            let found = self.secrets.iter().find(|secret| {
+            let found = self.secrets.iter().map(String::as_bytes).find(|secret| {
                 secret[0] == first
                     && (rest.starts_with(secret) || (!is_complete && secret.starts_with(rest)))
             });
             match found {
                 Some(secret) if secret.len() > rest.len() => break,
-                Some(_) => masked.extend_from_slice(MASK),
+                Some(_) => masked.extend_from_slice(MASK.as_bytes()),
                 None => masked.push(first),
             }
-            rest = &rest[found.map_or(1, Vec::len)..];
+            rest = &rest[found.map_or(1, <[u8]>::len)..];
         }
         (masked, input.len() - rest.len())
     }
@@ -74,6 +74,13 @@ impl SecretMask {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn truncated_and_overlapping_secrets_are_masked_in_messages() {
+        let secrets = ["swordfish", "fishcake"].map(|it| (it.to_owned(), it.to_owned()));
+        let masked = SecretMask::new(&secrets.into()).text("…dfish, swordfishcake, sword…");
+        assert_eq!(masked, "…******, ******, ******…");
+    }
 
     #[test]
     fn secrets_are_masked_across_chunk_boundaries() {

@@ -34,9 +34,13 @@ pub struct TerraformProviders {
 impl TerraformProviders {
     /// Creates the plugin host. Supervisors are started from `companion`, an executable that calls
     /// [`companion_main`](crate::companion_main).
-    ///
-    /// `warn` is called once if Terraform's CLI configuration has a non-fatal problem.
-    pub fn new(companion: &Companion, warn: fn(&str)) -> Self {
+    pub fn new(companion: &Companion) -> Self {
+        Self::with_warning_handler(companion, |warning| tracing::warn!("{warning}"))
+    }
+
+    /// Like [`Self::new`], but passes a non-fatal problem in Terraform's CLI configuration to `warn`
+    /// instead of logging the problem.
+    pub fn with_warning_handler(companion: &Companion, warn: fn(&str)) -> Self {
         Self {
             hosted: Arc::new(PluginProvider {
                 sessions: Sessions::new(companion.clone(), warn),

@@ -58,8 +58,8 @@ const EXEC_FAILED_PREFIX: &str = "anneal-not-run|";
 const SANDBOX_FAILED_PREFIX: &str = "anneal-no-sandbox|";
 /// Maximum length of the handshake line, with room for a certificate.
 const HANDSHAKE_MAX_BYTES: u64 = 16 * 1024;
-/// Maximum number of characters of an invalid handshake quoted in a message.
-const HANDSHAKE_EXCERPT_CHARS: usize = 200;
+/// Maximum number of bytes of an invalid handshake quoted in a message.
+const HANDSHAKE_EXCERPT_BYTES: usize = 200;
 /// How long a plugin may take to shut down gracefully. Matches the timeout in Terraform's plugin
 /// library.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(2);
@@ -394,7 +394,7 @@ fn parse_handshake<'a>(spec: &PluginSpec, line: &'a str) -> Result<(u32, &'a str
     let name = &spec.name;
     let fields: Vec<&str> = line.split('|').collect();
     let ["1", version, network, address, rest @ ..] = &fields[..] else {
-        let excerpt: String = line.chars().take(HANDSHAKE_EXCERPT_CHARS).collect();
+        let excerpt = anneal_provider::truncate::head(line, HANDSHAKE_EXCERPT_BYTES);
         let message = format!(
             "provider {name}: {} is not a provider plugin: expected a handshake, found \
              `{excerpt}`",

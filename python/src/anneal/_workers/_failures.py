@@ -51,5 +51,8 @@ def _message(error: BaseException) -> str:
         text = str(error) if isinstance(error, (Retry, Fail, TimedOut)) else f"{type(error).__name__}: {error}"
     except Exception:  # noqa: BLE001 - the call must be answered even if `__str__` fails
         text = type(error).__name__
+    if len(text) > _MAX_MESSAGE_LENGTH:
+        # The member recognizes a truncated secret by the ellipsis that follows.
+        text = text[: _MAX_MESSAGE_LENGTH - 1] + "…"
     # Protobuf rejects lone surrogates, which undecodable file names contain.
-    return text[:_MAX_MESSAGE_LENGTH].encode(errors="backslashreplace").decode()
+    return text.encode(errors="backslashreplace").decode()
