@@ -149,3 +149,15 @@ async fn released_client_programs_still_compile_and_run() {
     // This program only has to compile.
     let _ = client_of_4b966fbe::program;
 }
+
+#[test]
+#[cfg(feature = "openstack")]
+fn released_provider_constructors_keep_their_signatures() {
+    use anneal_openstack::{Keystone, OpenStackProvider};
+    use anneal_provider::Companion;
+    use anneal_terraform::TerraformProviders;
+
+    let _: fn(&Companion) -> TerraformProviders = TerraformProviders::new;
+    let _: fn(&Keystone) -> OpenStackProvider = OpenStackProvider::for_tenants_of;
+    let _: fn(&str) -> Result<Keystone, String> = Keystone::of_cloud;
+}
