@@ -31,9 +31,9 @@ CHAOS_DIR = $(CARGO_TARGET_DIR)/chaos
 # Every debug build selects the same features, so that no dependency is compiled twice.
 ALL = --locked --workspace --all-features
 
-# Huge pages in rustc's allocator speed up compilation. `anneal` reads the same variable, so the
-# variable is set only for builds.
-BUILD = MALLOC_CONF=thp:always,metadata_thp:always $(CARGO) build
+# Settings that shorten builds. `EXTRA_CFLAGS` omits jemalloc's debug info. `MALLOC_CONF` lets rustc
+# use huge pages, and is not exported because `anneal` reads the same variable.
+BUILD = EXTRA_CFLAGS=-g0 MALLOC_CONF=thp:always,metadata_thp:always $(CARGO) build
 
 # Prints the cost of a cold build if nothing was built with this profile yet. Usage: PROFILE
 first-build = @[ -d "$(CARGO_TARGET_DIR)/$(1)/deps" ] || echo "This is the first build. $(COST_$(1))"
