@@ -10,7 +10,7 @@ from support import TIMEOUT_SECONDS, Sandbox, wait_until
 import anneal
 from anneal._wire import work
 from anneal._workers._executor import Executor
-from anneal._workers._failures import CREATE, READ
+from anneal._workers._failures import CREATE, READ, _message
 from anneal._workers._outcomes import Outcome, OutcomeCache
 
 
@@ -149,3 +149,8 @@ def test_worker_timeout_with_its_alias_is_rejected() -> None:
         for method in (worker.ready, worker.close):
             with pytest.raises(TypeError, match="got both 'timeout' and its alias"):
                 method(1, timeout=2)
+
+
+def test_truncated_failure_message_ends_with_an_ellipsis() -> None:
+    assert _message(anneal.Fail("x" * 4000)) == "x" * 4000
+    assert _message(anneal.Fail("x" * 4001)) == "x" * 3999 + "…"
