@@ -42,11 +42,7 @@ impl Replica {
     fn audit_request_id(&self, action: &str, member_id: u64, by: &str) -> RequestId {
         let metrics = self.metrics();
         let membership = metrics.membership_config.log_id();
-        let description = format!("{action} {member_id} {membership:?} {by}");
-        let digest = blake3::hash(description.as_bytes());
-        let mut request = [0; 16];
-        request.copy_from_slice(&digest.as_bytes()[..16]);
-        RequestId(request)
+        derive_request_id(&format!("{action} {member_id} {membership:?} {by}"))
     }
 
     /// Writes an audit record for a member that has joined, with that member as the requester.
@@ -58,6 +54,33 @@ impl Replica {
         );
         if let Err(error) = audited.await {
             anneal_telemetry::warn!(member_id, %error, "failed to write the audit record for a joined member");
+        }
+    }
+}
+
+/// Hashes `description` into a request ID that never expires.
+///
+/// The state machine reads the first 48 bits as a timestamp and rejects old requests. Setting the
+/// top bit puts that timestamp thousands of years in the future. Each membership change therefore
+/// keeps a small deduplication row.
+fn derive_request_id(description: &str) -> RequestId {
+    let digest = blake3::hash(description.as_bytes());
+    let mut request = [0; 16];
+    request.copy_from_slice(&digest.as_bytes()[..16]);
+    request[0] |= 0x80;
+    RequestId(request)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn derived_request_id_is_never_too_old() {
+        const YEAR_3000_MS: u64 = 32_503_680_000_000;
+        for member in 0..1000 {
+            let request = derive_request_id(&format!("remove {member}"));
+            assert!(request.wall_ms() > YEAR_3000_MS, "{request}");
         }
     }
 }
