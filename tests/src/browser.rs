@@ -13,7 +13,7 @@ use rustix::process::{Pid, Signal, geteuid, kill_process_group};
 use serde_json::{Value, json};
 use tempfile::TempDir;
 
-use crate::{TEST_TIMEOUT, eventually_async, poll};
+use crate::{TEST_TIMEOUT, eventually_async, free_port, poll};
 
 use crate::host_interfaces::{InterfacesGuard, Purpose};
 
@@ -98,8 +98,10 @@ impl Browser {
         let interfaces = InterfacesGuard::acquire(Purpose::Browser);
         let home =
             TempDir::with_prefix("anneal-test-").expect("failed to create a temporary directory");
+        // With `--port=0`, the driver may choose a port that is in use on IPv4, and then exits.
+        let port_flag = format!("--port={}", free_port());
         let mut driver = Command::new("setpriv")
-            .args(["--pdeathsig", "KILL", DRIVER, "--port=0"])
+            .args(["--pdeathsig", "KILL", DRIVER, &port_flag])
             .envs(DIRECTORY_VARIABLES.map(|variable| (variable, home.path())))
             .process_group(0)
             .stdin(Stdio::null())
