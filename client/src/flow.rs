@@ -211,7 +211,7 @@ impl FlowHandle {
         if stack.counts.is_some_and(|counts| counts.in_flight > 0) {
             self.interrupt_steps().await?;
         }
-        let (to, base) = (Some(stack.settled_revision), Some(stack.revision));
+        let (to, base) = (None, Some(stack.revision));
         self.client
             .rollback(&RequestId::fresh(), &self.stack, to, base)
             .await?;

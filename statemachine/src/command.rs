@@ -9,6 +9,7 @@ mod consent;
 mod engine;
 mod hook;
 mod order;
+mod plan;
 mod report;
 mod scope;
 
@@ -24,6 +25,7 @@ pub use consent::{
 pub use engine::{AssignItem, AssignWork, RegisterEngine};
 pub use hook::{Hook, Hooks};
 pub use order::{PlannedStep, StepActions};
+pub use plan::{ConfigurationSteps, Directive, Plan, PlanItem};
 pub use report::{
     ActionResult, DriftObservation, ErrorClass, Failure, ObserveItem, PartialObject, ProbeResult,
     ReportItem, ReportedObject, SignalWait, Value,

@@ -5,6 +5,7 @@
 
 mod edit;
 mod finish;
+mod forget;
 mod holder;
 mod pending;
 mod refcount;

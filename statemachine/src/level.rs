@@ -15,8 +15,9 @@ use crate::command::{
     Hooks, Policy, ReplacementPolicy, ReportedObject, RestrictedActions,
 };
 
-/// The newest level that this build supports. Release `ece02ab` has level 0, and `4b966fbe` has level 1.
-pub const NEWEST: u32 = 2;
+/// The newest level that this build supports. Release `ece02ab` has level 0, `4b966fbe` has level 1,
+/// and `9944062c` has level 2.
+pub const NEWEST: u32 = 3;
 
 /// A change in how log entries are applied, which takes effect once the cluster reaches a given
 /// feature level.
@@ -162,6 +163,10 @@ pub enum Feature {
     /// the signal in its inbox. An action can also poll for an external condition, and the polls do
     /// not count as failed attempts.
     FlowWaits,
+    /// Replaces `ConsentRequired`: every change to a stateful object needs a permit. Includes the
+    /// rules for missing objects, failures that are not retried, clearing a taint, and abandoning
+    /// an instance whose state is unknown.
+    Permits,
 }
 
 impl Feature {
@@ -217,6 +222,7 @@ impl Feature {
             | Self::Namespaces
             | Self::FlowWaits
             | Self::NamedGroupMembers => 2,
+            Self::Permits => 3,
         }
     }
 }
@@ -336,6 +342,17 @@ impl CommandKind {
         {
             for item in items {
                 downgrade_flow_wait(&mut item.result);
+            }
+        }
+        if level < Feature::Permits.since()
+            && let CommandKind::Report { items } = &mut self
+        {
+            for item in items {
+                if let ActionResult::Failed(failure) = &mut item.result
+                    && failure.class == ErrorClass::Final
+                {
+                    failure.class = ErrorClass::Transient;
+                }
             }
         }
         if level < Feature::IdsAreScoped.since()

@@ -25,8 +25,8 @@
 //!    affects.
 //! 10. **The leader schedules, the state machine validates.** Only this crate decides whether an
 //!     action may start.
-//! 11. **No destruction without consent.** A stateful object is deleted or replaced only if the log
-//!     contains consent for that action. Otherwise the action is held for an operator.
+//! 11. **No change without a permit.** A stateful object is created, updated, deleted or forgotten
+//!     only if the log permits that action. Otherwise the action is held for an operator.
 
 pub mod access;
 mod action;
@@ -42,6 +42,7 @@ pub mod level;
 mod load;
 pub mod message;
 pub mod outcome;
+mod permit;
 pub mod record;
 pub mod row;
 mod rules;

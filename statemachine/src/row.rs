@@ -13,6 +13,7 @@ mod consent;
 mod desired;
 mod engine;
 pub(crate) mod outcome;
+mod permit;
 mod stack;
 
 pub use crate::action::Action;
@@ -26,6 +27,7 @@ pub use consent::{
 pub use desired::{DesiredExtras, DesiredRow};
 pub(crate) use engine::is_plugin_type;
 pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
+pub use permit::{ActionSet, Grant, GrantSource, StackPermits};
 pub use stack::{
     Deadline, DeletedStackRow, LastAction, PendingStep, SettleCursor, Snapshot, StackActionResult,
     StackRow, StopReason, UnsettleCursor,
@@ -33,7 +35,8 @@ pub use stack::{
 
 use crate::access;
 use crate::command::{
-    ErrorClass, ExistingObject, Hook, Hooks, IdScope, Policy, Reference, StackOptions, TypeTraits,
+    ErrorClass, ExistingObject, Hook, Hooks, IdScope, PlanItem, Policy, Reference, StackOptions,
+    TypeTraits,
 };
 use crate::digest::Digest;
 use crate::id::{
@@ -147,8 +150,9 @@ pub struct ResourceRow {
     pub last_policy: Option<Box<Policy>>,
     /// Dependencies of the desired definition, sorted by id and deduplicated.
     pub requires: Box<[ResourceId]>,
-    /// How and when a user last changed this resource: by a submission or by a plan. Changes that
-    /// reach the resource through its dependencies are not recorded here.
+    /// The actions that are permitted on the resource's object.
+    pub grant: Option<Grant>,
+    /// At feature level 2, how and when a user last changed this resource.
     pub cause: Option<Cause>,
     pub extras: Sparse<ResourceExtras>,
 }
@@ -526,6 +530,8 @@ pub struct StagedRow {
     pub name: Text,
     /// The new desired state, or `None` to remove the resource.
     pub desired: Option<DesiredRow>,
+    /// If set, this row is an item of the change's plan, and leaves the desired state alone.
+    pub plan: Option<Box<PlanItem>>,
 }
 
 /// The record of an instance that was removed from the state, kept in case a late report returns a

@@ -123,21 +123,40 @@ pub enum HoldReason {
     MassVanish,
     /// The object was repaired several times and drifted again each time.
     RecurringDrift,
+    /// A stateful object would be created.
+    Creation,
+    /// A stateful object would be updated in place.
+    Update {
+        /// The properties that would change.
+        reason: Text,
+    },
+    /// The object is missing, and would be recreated.
+    Missing,
+    /// A protected object would be deleted. No approval overrides the protection.
+    Protected,
 }
 
 impl HoldReason {
-    /// Returns the held action: `replace`, `delete`, `recreate` or `repair`.
+    /// Returns the held action: `create`, `update`, `replace`, `delete`, `recreate` or `repair`.
     pub fn action(&self) -> &'static str {
         match self {
             Self::Replacement { .. } | Self::Cascade(_) => "replace",
-            Self::Deletion => "delete",
-            Self::MassVanish => "recreate",
+            Self::Creation => "create",
+            Self::Update { .. } => "update",
+            Self::Deletion | Self::Protected => "delete",
+            Self::MassVanish | Self::Missing => "recreate",
             Self::RecurringDrift => "repair",
         }
     }
 
     /// Returns whether the held action would destroy the object.
     pub fn is_destructive(&self) -> bool {
+        matches!(self.action(), "replace" | "delete")
+    }
+
+    /// Returns whether the hold also stops a user's change to the resource, and not only a drift
+    /// repair.
+    pub fn is_blocking(&self) -> bool {
         !matches!(self, Self::MassVanish | Self::RecurringDrift)
     }
 
@@ -149,6 +168,10 @@ impl HoldReason {
             Self::Cascade(dependency) => Message::CascadeHeld { dependency },
             Self::MassVanish => Message::RecreationHeld,
             Self::RecurringDrift => Message::RepairHeld,
+            Self::Creation => Message::CreationHeld,
+            Self::Update { reason } => Message::UpdateHeld { reason },
+            Self::Missing => Message::MissingHeld,
+            Self::Protected => Message::DeletionProtected,
         }
     }
 }

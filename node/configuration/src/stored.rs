@@ -167,7 +167,7 @@ fn state_object(instance: &StoredInstance) -> Result<StateObject, String> {
             schema_version: portable.identity_schema_version,
             json: portable.identity.as_str().into(),
         }),
-        tainted: instance.is_tainted || portable.half_made,
+        tainted: instance.is_tainted || (portable.half_made && !instance.is_untainted),
         create_before_destroy: record.as_ref().is_some_and(|it| it.create_before_destroy),
         dependencies: Arc::new(record.map(|it| it.dependency_blocks()).unwrap_or_default()),
     })

@@ -38,10 +38,13 @@ fn cause(reason: &HoldReason) -> String {
             trigger: Some(trigger),
             ..
         } => format!("{trigger} drifted, or Anneal changed it without a plan"),
-        HoldReason::Replacement { .. } | HoldReason::Deletion => "no plan included this \
-            action"
-            .to_owned(),
+        HoldReason::Replacement { .. }
+        | HoldReason::Deletion
+        | HoldReason::Creation
+        | HoldReason::Update { .. } => "no plan included this action".to_owned(),
         HoldReason::Cascade(dependency) => format!("{dependency} is being replaced"),
+        HoldReason::Missing => "the provider cannot find the object".to_owned(),
+        HoldReason::Protected => "the object is protected".to_owned(),
         HoldReason::MassVanish => {
             "many objects vanished at once, so recreating them needs approval".to_owned()
         }

@@ -104,6 +104,19 @@ impl Failure {
             && self.retry_after.is_some()
     }
 
+    /// Marks the failure as one that Anneal must not retry by itself, because repeating the call
+    /// may be unsafe. A template still retries an update or a delete.
+    #[must_use]
+    pub fn without_retry(mut self) -> Self {
+        self.retry_after = Some(Duration::MAX);
+        self
+    }
+
+    /// Returns whether this value was marked by [`Self::without_retry`].
+    pub fn is_final(&self) -> bool {
+        self.retry_after == Some(Duration::MAX)
+    }
+
     /// Sets the retry delay requested by the external system, capped at one hour.
     #[must_use]
     pub fn after(mut self, wait: Option<Duration>) -> Self {

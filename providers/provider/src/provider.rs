@@ -258,6 +258,12 @@ pub trait Provider: Send + Sync {
         false
     }
 
+    /// Returns an object's private data without the provider's own record of a failed create. Called
+    /// after an operator has marked the object as healthy.
+    fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
+        private
+    }
+
     /// Transfers attachments that only one object can hold at a time, such as a server's ports,
     /// between an object and its replacement. The engine calls this during a create, delete or
     /// probe of either object.

@@ -103,6 +103,10 @@ pub(crate) struct BuiltinProvider {
 
 #[async_trait]
 impl Provider for BuiltinProvider {
+    fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
+        crate::stored::untaint(private)
+    }
+
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }

@@ -315,6 +315,10 @@ fn require_stored(private: &[u8]) -> Result<StoredObject, Failure> {
 
 #[async_trait]
 impl Provider for PluginProvider {
+    fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
+        crate::stored::untaint(private)
+    }
+
     fn schemas(&self) -> &[TypeSchema] {
         &self.schemas
     }

@@ -160,7 +160,9 @@ impl<'a> Provisioning<'a> {
     ) -> Result<(), Failure> {
         let none = Values::new();
         let result = self.run(ctx, prior.attributes.unwrap_or(&none), secret_attributes);
-        result.await.map_err(Failure::refused)
+        result
+            .await
+            .map_err(|error| Failure::refused(error).without_retry())
     }
 }
 

@@ -64,6 +64,18 @@ pub(crate) struct ReplaceGuard {
     pub(crate) cause: String,
 }
 
+/// Clears the taint in an instance's private data. Returns unreadable data unchanged, so that the
+/// call that uses the data reports the error.
+pub(crate) fn untaint(private: Bytes) -> Bytes {
+    match StoredObject::from_private(&private) {
+        Ok(Some(mut stored)) if stored.is_tainted => {
+            (stored.is_tainted, stored.guard) = (false, None);
+            stored.encode_to_vec().into()
+        }
+        _ => private,
+    }
+}
+
 impl StoredObject {
     /// Decodes an instance's private data. Returns `None` if `private` is empty.
     ///

@@ -7,7 +7,7 @@ use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
 use crate::message::Message;
 use crate::outcome::Outcome;
-use crate::row::{Origin, PendingStep, StackActionResult};
+use crate::row::{ActionSet, Grant, GrantSource, Origin, PendingStep, StackActionResult};
 
 impl ApplyContext<'_> {
     pub(crate) fn advance(&mut self) -> Outcome {
@@ -41,6 +41,20 @@ impl ApplyContext<'_> {
                     self.remove_resources_batch(id, revision, after, &mut budget)
                 }
                 PendingStep::Import(items) => self.import_batch(id, items, &mut budget),
+                PendingStep::Review {
+                    revoke_before,
+                    mut after,
+                } => {
+                    let done = self.review_batch(id, revoke_before, &mut after, &mut budget);
+                    self.edit_stack(id).queue[0] = PendingStep::Review {
+                        revoke_before,
+                        after,
+                    };
+                    if done {
+                        self.announce_held(id);
+                    }
+                    done
+                }
             };
             if !done {
                 return 0;
@@ -98,6 +112,11 @@ impl ApplyContext<'_> {
             let Some(mut item) = self.take_staged(stage) else {
                 return true;
             };
+            if let Some(planned) = &item.plan {
+                self.apply_plan_item(id, planned);
+                *budget -= 1;
+                continue;
+            }
             if let Some(desired) = &mut item.desired {
                 desired.revision = revision;
             }
@@ -135,6 +154,8 @@ impl ApplyContext<'_> {
                 // overrides the cause of any deletion that is still pending from an earlier
                 // template change.
                 self.set_cause(resource, Origin::Submission);
+                let grant = Grant::new(GrantSource::Submission, ActionSet::DELETE, self.index);
+                self.set_grant(resource, Some(grant));
                 if abandons {
                     self.enqueue(resource);
                 }
@@ -176,7 +197,7 @@ impl ApplyContext<'_> {
             let completes = self.conclude_action(id, converged, was_converged);
             if converged {
                 if !was_converged || self.is_stack_modified(id) {
-                    self.expire_consent(id);
+                    self.expire_grants(id);
                 }
                 self.expire_order(id);
                 if self.state.stack(id).row.deadline.is_some() {

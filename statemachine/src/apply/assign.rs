@@ -4,12 +4,14 @@
 
 mod begin;
 
+use self::begin::ApplyPermit;
 use crate::command::{AssignItem, AssignWork};
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, Token};
 use crate::level::Feature;
-use crate::outcome::{AssignRejection, Assigned, ChunkRejection, Outcome, WaitReason};
+use crate::outcome::{AssignRejection, Assigned, ChunkRejection, HoldReason, Outcome, WaitReason};
+use crate::permit::Permit;
 use crate::row::Action;
 use crate::rules::chain::{Follower, chain_member, check_follower};
 use crate::rules::create_update::apply_readiness;
@@ -144,12 +146,19 @@ impl ApplyContext<'_> {
         let engine = live_engine(self.state, item.engine)?;
         let type_name = &self.state.catalogue.definition(definition).type_name;
         check_placement(self.state, engine, type_name, host.as_ref(), id, false)?;
+        let permit = match action {
+            Action::Create => Permit::to_create(self.state, id).map(ApplyPermit::Create),
+            _ => Some(ApplyPermit::Update(Permit::to_update(id))),
+        };
+        let permit = permit.ok_or(AssignRejection::Blocked(WaitReason::Held(
+            HoldReason::Creation,
+        )))?;
         if chunk_position.is_some()
             && (!chunk.updates.is_empty() || chain_member(self.state, id).is_some())
         {
             chunk.updates.push(id);
         }
-        let instance = self.begin_apply(item, id, action, chunk_position, inputs_known);
+        let instance = self.begin_apply(item, &permit, chunk_position, inputs_known);
         if action == Action::Create {
             chunk.creates.insert(id);
         }
@@ -205,7 +214,11 @@ impl ApplyContext<'_> {
             .at(self.stamp.state_ms)
             .map_err(AssignRejection::Blocked)?;
         self.check_instance_engine(item, id)?;
-        self.begin_delete(item, id, chunk_position);
+        let permit = Permit::to_delete(self.state, id);
+        let permit = permit.ok_or(AssignRejection::Blocked(WaitReason::Held(
+            HoldReason::Deletion,
+        )))?;
+        self.begin_delete(item, &permit, chunk_position);
         chunk.deletes.insert(id);
         Ok(id)
     }

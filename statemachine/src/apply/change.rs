@@ -4,7 +4,7 @@
 mod check;
 mod revise;
 
-use crate::command::{Change, ChangeStack, Consent, Difference, Hook};
+use crate::command::{Change, ChangeStack, Consent, Difference, Hook, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
@@ -24,8 +24,8 @@ pub(crate) enum RevisionCause {
 }
 
 impl RevisionCause {
-    /// Returns whether this is an automatic rollback. Such a rollback undoes the failed revision
-    /// entirely, and ignores any resource protection which that revision added.
+    /// Returns whether this is an automatic rollback. Such a rollback may remove a protected
+    /// resource from the template. From feature level 3, the resource's object then stays.
     pub(crate) fn is_automatic_rollback(self) -> bool {
         matches!(self, RevisionCause::Rollback(_, true))
     }
@@ -123,22 +123,25 @@ impl ApplyContext<'_> {
         cause: RevisionCause,
     ) -> Result<bool, Rejection> {
         self.check_base(id, base)?;
+        self.limit_rollback(&mut difference, cause);
         let consent = std::mem::take(&mut difference.consent);
+        let is_queued = self.state.stack(id).has_pending_changes();
+        let has_actions = consent.actions().is_some_and(|actions| actions.count() > 0)
+            || (!consent.plan_items().is_empty() && (consent.is_configuration() || is_queued));
         // Do not create a revision if the submission changes nothing. A plan with explicit actions
         // always gets a revision, which prevents the same plan from being applied twice.
         if difference == Difference::default()
-            && consent.actions().is_none_or(|actions| actions.count() == 0)
+            && !has_actions
             && cause == RevisionCause::Declared
             && !self.state.stack(id).row.deleting
         {
-            self.resubmit_unchanged(id, &consent);
+            self.resubmit_unchanged(id, consent);
             return Ok(true);
         }
         difference.consent = consent;
         let declared = self.check_difference(id, &difference, cause)?;
-        let must_queue = self.state.stack(id).has_pending_changes();
         let revision = self.revise(id, &difference, cause, declared);
-        if must_queue {
+        if is_queued {
             self.stage_difference(id, request, revision, &difference);
         } else {
             self.apply_difference(id, revision, &difference);
@@ -149,11 +152,16 @@ impl ApplyContext<'_> {
 
     /// Handles a submission that does not change the stack, and clears the stack's failures. No
     /// revision is created, so a paused stack stays paused.
-    fn resubmit_unchanged(&mut self, id: StackId, consent: &Consent) {
-        self.require_consent(id);
-        self.apply_plan_consent(id, consent);
+    fn resubmit_unchanged(&mut self, id: StackId, consent: Consent) {
+        let difference = Difference {
+            consent,
+            ..Difference::default()
+        };
+        let consent = &difference.consent;
+        self.begin_change(id, &difference, false);
+        self.accept_consent(id, consent);
         self.begin_action(id, self.action);
-        if self.resubmission_starts_work(id) {
+        if self.resubmission_starts_work(id) || !consent.plan_items().is_empty() {
             self.schedule_stack_check(id);
         } else if self.state.stack(id).converged {
             self.end_action(id, StackActionResult::Complete);
@@ -162,6 +170,7 @@ impl ApplyContext<'_> {
         self.schedule_marked_replacements(id, consent);
         self.clear_failures(id);
         self.arm_all_hooks(id, consent.scope());
+        self.apply_plan(id, consent);
         self.start_timeout(id);
         if self.state.stack(id).row.paused {
             self.suspend_timeout(id);
@@ -185,6 +194,18 @@ impl ApplyContext<'_> {
             |id: &InstanceId| self.state.instance(*id).row.drift == Some(ReportedDrift::Marked);
         self.state.has(Feature::CompositeHooks)
             && (stack.hooked.iter().any(reacts) || stack.drifted.iter().any(is_marked))
+    }
+
+    /// Limits a rollback without a plan to undoing the stack's unfinished change. Restoring a
+    /// snapshot is exempt, because a user chose that snapshot's contents.
+    pub(crate) fn limit_rollback(&self, difference: &mut Difference, cause: RevisionCause) {
+        if self.state.has(Feature::Permits)
+            && cause != RevisionCause::Declared
+            && difference.consent == Consent::Submission
+            && difference.action != Some(StackAction::Restore)
+        {
+            difference.consent = Consent::Rollback;
+        }
     }
 
     fn roll_back(
@@ -228,7 +249,7 @@ impl ApplyContext<'_> {
         self.check_delete(id)?;
         let row = &self.state.stack(id).row;
         if row.deleting && (row.abandoning || !abandon) {
-            self.resubmit_unchanged(id, &Consent::Submission);
+            self.resubmit_unchanged(id, Consent::Submission);
             return Ok(true);
         }
         let (empty, declared) = (Difference::default(), DeclaredCounts::default());

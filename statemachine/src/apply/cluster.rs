@@ -28,6 +28,9 @@ impl ApplyContext<'_> {
         if is_new(Feature::DeclinedCallsHaveNoEffect) {
             self.end_declined_calls();
         }
+        if is_new(Feature::Permits) {
+            self.convert_consent();
+        }
         if is_new(Feature::NeededNamesAreFreed) {
             let holders: Vec<_> = self.state.blocked.iter().map(|(id, _)| *id).collect();
             for holder in holders {

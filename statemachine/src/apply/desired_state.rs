@@ -4,8 +4,8 @@
 use crate::command::{ConsentScope, Policy, SetResource};
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, Revision, StackId, Text};
+use crate::permit::{legacy::automatic_trigger, needs_grant};
 use crate::row::{DesiredExtras, DesiredRow, ResourceRow, RowKey, RowValue, Sparse};
-use crate::rules::cause::automatic_trigger;
 use crate::rules::moved::move_targets;
 use crate::state::Resource;
 
@@ -28,6 +28,7 @@ pub(crate) fn desired_row(item: &SetResource, revision: Revision) -> DesiredRow 
                 .map(|definition| &definition.policy)
                 .filter(|policy| **policy != Default::default())
                 .map(|policy| Box::new(policy.clone())),
+            had_no_object: false,
         }),
     }
 }
@@ -79,7 +80,13 @@ impl ApplyContext<'_> {
         if resource.row.desired.is_none() && desired.is_none() {
             return 0;
         }
-        let is_submission = consent == ConsentScope::Submission;
+        let is_submission = consent == ConsentScope::Submission && self.infers_consent();
+        let grant = self.pending_grant(id);
+        let current = self.state.resource(id).current;
+        let has_object = |current| self.state.instance(current).row.seen_present;
+        let had_no_object = needs_grant(self.state, id)
+            && !current.is_some_and(has_object)
+            && !self.state.resource(id).has_deposed();
         let had_trigger = is_submission && automatic_trigger(self.state, id).is_some();
         self.unsettle(id);
         let is_wanted = |desired: &DesiredRow| desired.definition.is_some();
@@ -99,7 +106,10 @@ impl ApplyContext<'_> {
         {
             resource.row.last_policy = definition.policy.clone();
         }
-        let before = std::mem::replace(&mut resource.row.desired, desired);
+        let mut before = std::mem::replace(&mut resource.row.desired, desired);
+        if let Some(before) = before.as_mut().filter(|_| had_no_object) {
+            before.extras.edit(|extras| extras.had_no_object = true);
+        }
         if resource.definition().is_none() {
             resource.row.extras.edit(|extras| extras.import = None);
         }
@@ -118,7 +128,7 @@ impl ApplyContext<'_> {
             self.start_submitted_change(id, had_trigger);
         }
         if is_changed || reveals_changes {
-            self.record_revision_cause(id, consent);
+            self.grant_for_revision(id, consent, grant);
         }
         if reveals_changes {
             self.force_update(id);
@@ -127,20 +137,6 @@ impl ApplyContext<'_> {
         self.touch_resource(id);
         self.enqueue(id);
         dropped + added
-    }
-
-    /// Withdraws a resource's approvals when a user submits a new definition, because they were
-    /// given for the previous definition.
-    ///
-    /// `had_trigger` is `true` if an automatic change of the resource, such as a drift repair, is
-    /// still unfinished.
-    fn start_submitted_change(&mut self, id: ResourceId, had_trigger: bool) {
-        if !had_trigger {
-            // Ignore all drift from before this submission. Otherwise, adding a reference to a
-            // resource that once drifted would make the user's edit look like a drift repair.
-            self.finish_automatic_changes(id, self.index - 1);
-        }
-        self.withdraw_approvals(id);
     }
 
     /// Updates `moved_from`, which records a rename, when a resource is declared.
@@ -197,6 +193,7 @@ impl ApplyContext<'_> {
             desired: None,
             last_policy: None,
             requires: Box::default(),
+            grant: None,
             cause: None,
             extras: Sparse::default(),
         };

@@ -215,7 +215,7 @@ impl ApplyContext<'_> {
             }
             let message = Message::ObjectLostWithHost { host: host.clone() };
             self.emit_instance(id, EventKind::Forgotten, message);
-            self.forget(id);
+            self.forget_lost(id);
         }
         true
     }

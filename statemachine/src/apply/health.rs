@@ -8,14 +8,15 @@
 use std::collections::BTreeSet;
 use std::ops::Bound::Included;
 
-use crate::command::{Consent, DriftPolicy, ReplacementPolicy, StackAction};
+use crate::command::{Consent, ConsentScope, DriftPolicy, ReplacementPolicy, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{ObservedState, Origin, ReportedDrift};
+use crate::permit::{Permit, is_protected};
+use crate::row::{ActionSet, ObservedState, ReportedDrift};
 use crate::rules::drift::drift_policy;
 use crate::rules::order::is_deleted_first;
 
@@ -76,14 +77,15 @@ impl ApplyContext<'_> {
         if resources.is_empty() {
             return Err(Rejection::ResourceNotFound { name });
         }
-        if unhealthy && let Some(id) = resources.iter().find(|id| self.is_protected(**id)) {
+        if unhealthy && let Some(id) = resources.iter().find(|id| is_protected(self.state, **id)) {
             let name = self.state.resource(*id).row.name.clone();
             return Err(Rejection::ResourceProtected { name });
         }
         let instances: Vec<InstanceId> = resources
             .into_iter()
             .filter_map(|id| self.state.resource(id).current)
-            .filter(|id| self.state.instance(*id).row.is_present() && self.state.wanted(*id))
+            .filter(|id| self.state.instance(*id).row.is_present())
+            .filter(|id| self.state.wanted(*id) || (!unhealthy && self.is_clearable_taint(*id)))
             .collect();
         match instances.is_empty() {
             true => Err(Rejection::ActionInFlight { name }),
@@ -107,17 +109,11 @@ impl ApplyContext<'_> {
             .collect()
     }
 
-    fn is_protected(&self, id: ResourceId) -> bool {
-        let resource = self.state.resource(id);
-        let stack = self.state.stack(resource.row.stack);
-        stack.row.options.protect || resource.policy().is_some_and(|policy| policy.protect)
-    }
-
     fn mark_unhealthy(&mut self, id: InstanceId, mark: &HealthMark) {
         let reason = given(&mark.reason);
         self.emit_instance(id, EventKind::Drifted, Message::MarkedUnhealthy { reason });
         match drift_policy(self.state, id) {
-            DriftPolicy::Heal if !mark.with_next_change => self.schedule_replacement(id),
+            DriftPolicy::Heal if !mark.with_next_change => self.replace_on_request(id),
             DriftPolicy::Heal | DriftPolicy::Report => {
                 self.release_hold(id);
                 self.edit_metadata(id, |row| row.drift = Some(ReportedDrift::Marked));
@@ -126,7 +122,43 @@ impl ApplyContext<'_> {
         }
     }
 
+    fn replace_on_request(&mut self, id: InstanceId) {
+        let actions = ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE;
+        self.grant(self.state.instance(id).row.resource, actions);
+        self.schedule_replacement(id);
+    }
+
+    fn is_clearable_taint(&self, id: InstanceId) -> bool {
+        let row = &self.state.instance(id).row;
+        // After a failed provisioner, only the provider's private data records the taint.
+        let stack = self.state.resource(row.resource).row.stack;
+        let is_unfinished = self.state.stack(stack).row.is_configuration()
+            && row.fingerprint.is_none()
+            && row.drift.is_none();
+        (row.tainted || row.consent.failed_create || is_unfinished)
+            && !row.delete_begun
+            && self.state.has(Feature::Permits)
+    }
+
+    /// Puts the object of a failed create into use. An update follows, in which the provider drops
+    /// its own record of the failure.
+    fn untaint(&mut self, id: InstanceId) {
+        let owner = self.state.instance(id).row.resource;
+        self.edit(id, |row| {
+            row.tainted = false;
+            row.marked_healthy = true;
+            row.observed = ObservedState::Present { healthy: true };
+            row.fingerprint = None;
+        });
+        self.clear_retry_state(RetrySubject::Resource(owner));
+    }
+
     fn unmark(&mut self, id: InstanceId, reason: &str) {
+        if self.is_clearable_taint(id) {
+            self.untaint(id);
+            let reason = given(reason);
+            return self.emit_instance(id, EventKind::Drifted, Message::MarkedHealthy { reason });
+        }
         let drift = self.state.instance(id).row.drift;
         if !drift.is_some_and(ReportedDrift::is_mark) {
             return;
@@ -154,23 +186,13 @@ impl ApplyContext<'_> {
         }
         self.edit(id, |row| {
             row.drift = Some(ReportedDrift::Replaced);
+            row.consent
+                .extras
+                .edit(|extras| extras.is_replaced_by_plan = false);
             row.fingerprint = None;
             row.observed = ObservedState::Present { healthy: false };
         });
         self.track_drift(id, true);
-    }
-
-    /// Schedules a replacement that a plan requested.
-    ///
-    /// The replacement cannot start if the instance is protected, has a running action or is in an
-    /// unknown state. In those cases, this method only records that destroying the instance is
-    /// approved.
-    pub(crate) fn force_replacement(&mut self, id: InstanceId) {
-        let row = &self.state.instance(id).row;
-        match row.is_present() && !self.is_protected(row.resource) {
-            true => self.schedule_replacement(id),
-            false => self.approve_destruction(id),
-        }
     }
 
     /// Schedules the replacement of the stack's instances that are marked unhealthy. Called on
@@ -179,7 +201,7 @@ impl ApplyContext<'_> {
     /// Does nothing for a plan with explicit actions, because such a plan has its own list of
     /// replacements.
     pub(crate) fn schedule_marked_replacements(&mut self, stack: StackId, consent: &Consent) {
-        if self.action == StackAction::Delete || consent.actions().is_some() {
+        if self.action == StackAction::Delete || consent.is_configuration() {
             return;
         }
         let drifted = self.state.stack(stack).drifted.iter().copied();
@@ -191,10 +213,15 @@ impl ApplyContext<'_> {
         for id in marked {
             // Replacing this object may require replacing its dependents. Record the user's
             // submission as the cause, so that those replacements count as approved too.
+            let owner = self.state.instance(id).row.resource;
             if *consent == Consent::Submission {
-                self.set_cause(self.state.instance(id).row.resource, Origin::Submission);
+                self.grant_for_revision(owner, ConsentScope::Submission, None);
             }
-            self.schedule_replacement(id);
+            if consent.scope() == ConsentScope::Plan {
+                self.schedule_replacement(id);
+            } else {
+                self.replace_on_request(id);
+            }
         }
     }
 
@@ -211,11 +238,15 @@ impl ApplyContext<'_> {
             || self.state.resource(owner).unsettled > 0
             || !self.state.wanted(id)
             || !self.dependents_notified(owner)
-            || self.is_protected(owner)
+            || is_protected(self.state, owner)
             || is_deleted_first(self.state, id)
+            || self.state.is_left_alone(id)
         {
             return false;
         }
+        let Some(permit) = Permit::to_replace(self.state, id) else {
+            return false;
+        };
         let reason = match self.state.instance(id).row.has_planned_replacement() {
             true => Message::external(&PLANNED_REPLACEMENT.into()),
             false => Message::ReplacingUnhealthy,
@@ -223,7 +254,7 @@ impl ApplyContext<'_> {
         self.edit_metadata(id, |row| row.drift = None);
         self.track_drift(id, false);
         let has_external_object = !self.state.instance(id).row.traits.derived_id;
-        self.replace(owner, reason, has_external_object);
+        self.replace(permit, reason, has_external_object);
         if self.state.has(Feature::NestedResourcesAreMarked) {
             let dependents = self.marked_dependents(id);
             self.start_cascade(id, &dependents);

@@ -18,6 +18,7 @@ mod import;
 mod observe;
 mod operator;
 mod pause;
+mod plan;
 mod planned;
 mod records;
 mod report;

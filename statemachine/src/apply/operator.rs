@@ -6,7 +6,8 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection};
-use crate::row::{ObservedState, StopReason};
+use crate::permit::{Evidence, Permit};
+use crate::row::{ActionSet, ObservedState, StopReason};
 use crate::rules::placement::instance_host;
 
 impl ApplyContext<'_> {
@@ -15,7 +16,12 @@ impl ApplyContext<'_> {
             Ok(id) => id,
             Err(rejection) => return Outcome::Rejected(rejection),
         };
+        let has_fallen_back = self.state.resource(id).fallback().is_some();
         self.end_fallback(id, true);
+        self.renew_grant(id);
+        if has_fallen_back {
+            self.grant(id, ActionSet::REPLACE | ActionSet::UPDATE);
+        }
         self.replan_replacement(id);
         self.reset_signal_wait(id);
         self.clear_retry_state(RetrySubject::Resource(id));
@@ -148,7 +154,7 @@ impl ApplyContext<'_> {
         let Some(physical_id) = physical_id else {
             if self.is_undeletable(id) {
                 self.emit_instance(id, EventKind::Forgotten, Message::ResolvedAbandoned);
-                return self.forget(id);
+                return self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
             }
             return self.resolve_as_absent(id);
         };
@@ -167,7 +173,7 @@ impl ApplyContext<'_> {
             // clear its physical id. That action will find no object.
             match self.state.instance(holder).row.in_flight() {
                 Some(_) => self.set_physical_id(holder, None),
-                None => self.forget(holder),
+                None => self.forget_lost(holder),
             }
         }
         self.replace_physical_id(id, Some(physical_id));
@@ -184,10 +190,25 @@ impl ApplyContext<'_> {
     /// Records the operator's statement that the instance has no object.
     pub(crate) fn resolve_as_absent(&mut self, id: InstanceId) {
         self.emit_instance(id, EventKind::Resolved, Message::ResolvedAbsent);
-        if self.state.instance(id).row.seen_present {
-            self.forget(id);
-        } else {
-            self.set_absent(id);
+        let row = &self.state.instance(id).row;
+        if row.seen_present {
+            return self.forget_lost(id);
+        }
+        let (owner, is_current) = (row.resource, row.is_current());
+        self.set_absent(id);
+        if is_current {
+            self.renew_grant(owner);
+        }
+    }
+
+    /// Forgets an instance because an operator states that its object is gone. The statement also
+    /// permits creating a new object.
+    pub(crate) fn forget_lost(&mut self, id: InstanceId) {
+        let row = &self.state.instance(id).row;
+        let (owner, is_current) = (row.resource, row.is_current());
+        self.forget(Permit::to_forget(self.state, id, Evidence::Requested));
+        if is_current {
+            self.renew_grant(owner);
         }
     }
 

@@ -15,10 +15,10 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, ReportOutcome};
-use crate::row::{Action, AssignmentRow, ObservedState};
+use crate::permit::{Evidence, Permit, is_protected, may_modify, must_keep_missing};
+use crate::row::{Action, AssignmentRow, Hold, ObservedState};
 use crate::rules::cascade::first_irreplaceable;
 use crate::rules::chain::withdraws_follower;
-use crate::rules::consent::may_replace;
 use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
 use crate::view::action_start;
@@ -124,7 +124,10 @@ impl ApplyContext<'_> {
             }
             (Action::Delete, ActionResult::Done(done)) => self.on_deleted(id, done.remark),
             (Action::Delete, ActionResult::Gone) => self.on_deleted(id, None),
-            (Action::Update, ActionResult::Gone) => self.on_gone(id),
+            (Action::Update, ActionResult::Gone) => self.on_gone(id, assignment),
+            (Action::Update, ActionResult::NeedsPermit { reason }) => {
+                self.on_needs_permit(id, assignment, reason)
+            }
             (
                 Action::Update,
                 ActionResult::NeedsReplace {
@@ -135,11 +138,7 @@ impl ApplyContext<'_> {
                     cascade,
                 },
             ) => {
-                if is_repair {
-                    self.attribute_to_drift(id);
-                } else if is_requested {
-                    self.attribute_to_submission(id, assignment.definition);
-                }
+                self.attribute_replacement(id, assignment.definition, (is_repair, is_requested));
                 self.on_needs_replace(id, assignment, &replace_reason, may_share_name, &cascade);
             }
             (
@@ -191,14 +190,51 @@ impl ApplyContext<'_> {
                 row.effect = None;
             });
         }
-        self.forget(id);
+        self.forget(Permit::to_forget(self.state, id, Evidence::Deleted));
         self.probe_successor(owner, physical_id.as_ref());
     }
 
-    /// Forgets an instance whose object no longer exists. The next create uses a new instance.
-    fn on_gone(&mut self, id: InstanceId) {
+    /// Handles an update that found no object.
+    fn on_gone(&mut self, id: InstanceId, assignment: &AssignmentRow) {
         self.emit_instance(id, EventKind::Gone, Message::GoneBeforeUpdate);
-        self.forget(id);
+        if must_keep_missing(self.state, id) {
+            self.on_missing(id, Some(Action::Update));
+            self.set_requires(id, assignment.requires_before.clone());
+        } else {
+            self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
+        }
+    }
+
+    /// Ends an update that left the object unchanged. Returns `false` if the desired state has
+    /// changed since the update was assigned.
+    fn end_update_without_effect(&mut self, id: InstanceId, assignment: &AssignmentRow) -> bool {
+        self.edit(id, |row| {
+            row.assignment = None;
+            row.effect = None;
+        });
+        self.set_requires(id, assignment.requires_before.clone());
+        let row = &self.state.instance(id).row;
+        let resource = self.state.resource(row.resource);
+        self.state.wanted(id)
+            && resource.unsettled == 0
+            && resource.definition() == Some(assignment.definition)
+            && row.observed != ObservedState::Absent
+    }
+
+    /// Holds an update that would change its object, unless a permit has arrived in the meantime.
+    fn on_needs_permit(&mut self, id: InstanceId, assignment: &AssignmentRow, reason: Text) {
+        let owner = self.state.instance(id).row.resource;
+        if self.end_update_without_effect(id, assignment) && !may_modify(self.state, owner) {
+            let fingerprint = desired_fingerprint(self.state, owner).unwrap_or_default();
+            self.clear_retry_state(RetrySubject::Resource(owner));
+            self.hold_change(
+                id,
+                Hold::Update {
+                    fingerprint,
+                    reason,
+                },
+            );
+        }
     }
 
     /// Handles a provider's report that an update cannot be done in place. Starts replacing the
@@ -212,23 +248,12 @@ impl ApplyContext<'_> {
         may_share_name: bool,
         cascade: &[InstanceId],
     ) {
-        self.edit(id, |row| {
-            row.assignment = None;
-            row.effect = None;
-        });
-        self.set_requires(id, assignment.requires_before.clone());
-        let owner = self.state.instance(id).row.resource;
-        let resource = self.state.resource(owner);
-        let wanted = self.state.wanted(id)
-            && resource.unsettled == 0
-            && resource.definition() == Some(assignment.definition)
-            && self.state.instance(id).row.observed != ObservedState::Absent;
-        if !wanted {
+        if !self.end_update_without_effect(id, assignment) {
             return;
         }
-        let stack = self.state.stack(resource.row.stack);
-        let policy = resource.policy();
-        let protect = stack.row.options.protect || policy.is_some_and(|policy| policy.protect);
+        let owner = self.state.instance(id).row.resource;
+        let policy = self.state.resource(owner).policy();
+        let protect = is_protected(self.state, owner);
         let restricted = policy.is_some_and(|policy| policy.restricted.replace);
         let reason = because.clone();
         let rejection = if restricted {
@@ -245,13 +270,26 @@ impl ApplyContext<'_> {
         if let Some(message) = rejection {
             let failure = FailedAttempt::new(ErrorClass::Permanent, message);
             self.count_failure(RetrySubject::Resource(owner), failure);
-        } else if !may_replace(self.state, id) {
+        } else if let Some(permit) = Permit::to_replace(self.state, id) {
+            self.replace(permit, Message::external(because), may_share_name);
+            self.start_cascade(id, cascade);
+        } else if self.state.instance(id).row.consent.failed_create
+            && self.state.has(Feature::Permits)
+        {
+            // The create produced an unhealthy object, and has used up its permit.
+            let failure = FailedAttempt::new(ErrorClass::Final, Message::Unhealthy);
+            self.count_failure(RetrySubject::Resource(owner), failure);
+        } else {
             let fingerprint = desired_fingerprint(self.state, owner).unwrap_or_default();
             self.clear_retry_state(RetrySubject::Resource(owner));
-            self.hold_replacement(id, fingerprint, because.clone());
-        } else {
-            self.replace(owner, Message::external(because), may_share_name);
-            self.start_cascade(id, cascade);
+            let reason = because.clone();
+            self.hold_change(
+                id,
+                Hold::Replacement {
+                    fingerprint,
+                    reason,
+                },
+            );
         }
     }
 
@@ -321,6 +359,7 @@ fn result_name(result: &ActionResult) -> &'static str {
     match result {
         ActionResult::Done(_) => "done",
         ActionResult::NeedsReplace { .. } => "needs replace",
+        ActionResult::NeedsPermit { .. } => "needs permit",
         ActionResult::Declined { .. } => "declined",
         ActionResult::Failed(_) => "failed",
         ActionResult::Indeterminate { .. } => "no verdict",

@@ -4,10 +4,11 @@
 use crate::apply::change::RevisionCause;
 use crate::apply::compare::ChangeItem;
 use crate::command::{
-    Change, CommitStaged, Consent, ConsentScope, Difference, SetResource, StagePart,
+    Change, CommitStaged, Consent, ConsentScope, Difference, PlanItem, SetResource, StagePart,
 };
 use crate::context::ApplyContext;
 use crate::id::{RequestId, Revision, StackId, Text};
+use crate::level::Feature;
 use crate::outcome::{Outcome, Rejection};
 use crate::row::{PendingStep, RowKey, RowValue, StageRow, StagedRow};
 use crate::state::{DeclaredCounts, Stage};
@@ -51,7 +52,7 @@ impl ApplyContext<'_> {
             return Outcome::Rejected(rejection);
         }
         let comparison = self.compare(stack_id, ChangeItem::all(&part.set, &part.remove));
-        self.stage_items(part.stage, &part.set, &part.remove);
+        self.stage_items(part.stage, &part.set, &part.remove, &part.plan);
         self.stage_entry(part.stage).add_comparison(comparison);
         Outcome::Staged {
             parts: received + 1,
@@ -59,17 +60,30 @@ impl ApplyContext<'_> {
     }
 
     /// Appends a part to a staged change.
-    pub(crate) fn stage_items(&mut self, id: RequestId, set: &[SetResource], remove: &[Text]) {
+    pub(crate) fn stage_items(
+        &mut self,
+        id: RequestId,
+        set: &[SetResource],
+        remove: &[Text],
+        plan: &[PlanItem],
+    ) {
         let mut items = Vec::with_capacity(set.len() + remove.len());
         for item in set {
             items.push(StagedRow {
                 name: item.name.clone(),
                 desired: Some(self.intern_item(item, Revision(0))),
+                plan: None,
             });
         }
         items.extend(remove.iter().map(|name| StagedRow {
             name: name.clone(),
             desired: None,
+            plan: None,
+        }));
+        items.extend(plan.iter().map(|item| StagedRow {
+            name: item.name.clone(),
+            desired: None,
+            plan: Some(Box::new(item.clone())),
         }));
         let items = items.into_boxed_slice();
         let now_ms = self.stamp.state_ms;
@@ -172,17 +186,22 @@ impl ApplyContext<'_> {
         &self,
         id: Option<StackId>,
         stage: RequestId,
-        difference: Difference,
+        mut difference: Difference,
         cause: RevisionCause,
     ) -> Result<(Difference, RevisionCause, DeclaredCounts), Rejection> {
-        if !difference.set.is_empty() || !difference.remove.is_empty() {
+        let has_plan_items = !difference.consent.plan_items().is_empty();
+        if !difference.set.is_empty() || !difference.remove.is_empty() || has_plan_items {
             return Err(Rejection::NotACommit);
         }
+        self.limit_rollback(&mut difference, cause);
         if let Some(id) = id {
             self.check_imports(id, &difference.imports)?;
         }
         self.check_planned_actions(&difference.consent)?;
         let stage = &self.state.stages[&stage];
+        if matches!(difference.consent, Consent::Permits(_)) {
+            self.check_plan_items(stage.plan_items())?;
+        }
         let declared = self.check_staged(id, stage, cause, &difference.consent)?;
         Ok((difference, cause, declared))
     }
@@ -211,7 +230,7 @@ impl ApplyContext<'_> {
                 .map(|(_, item)| self.staged_change_item(item));
             self.compare(id, items)
         });
-        if consent.actions().is_some() {
+        if consent.is_configuration() {
             comparison.protection_violation = None;
         }
         self.check_compared(comparison, cause)
@@ -234,6 +253,9 @@ impl ApplyContext<'_> {
             consent,
         });
         self.state.queues.insert(id);
+        if consent == ConsentScope::Plan && self.state.has(Feature::Permits) {
+            self.review_resources(id, self.index);
+        }
     }
 
     /// Marks a staged change as expired instead of deleting it at once. Later `FireDeadlines`

@@ -3,7 +3,7 @@
 //! The state machine does not interpret templates. A definition consists of opaque bytes, a digest
 //! and a list of references.
 
-use crate::command::{Consent, Hooks};
+use crate::command::{Consent, Hooks, PlanItem};
 use crate::digest::{Digest, Reference};
 use crate::id::{RequestId, Revision, StackId, Text};
 use bytes::Bytes;
@@ -348,7 +348,7 @@ pub enum OnFailure {
     Continue,
     /// Start no new actions.
     Halt,
-    /// Start no new actions, and roll back to the last settled revision.
+    /// Start no new actions, and undo the failed change.
     Rollback,
 }
 
@@ -504,6 +504,8 @@ pub struct StagePart {
     pub set: Vec<SetResource>,
     /// Names of the resources to remove.
     pub remove: Vec<Text>,
+    /// Items of the change's plan. They follow all definitions and removals.
+    pub plan: Vec<PlanItem>,
 }
 
 /// Commits a staged change: a change that was too large for one log entry and was written as

@@ -1,32 +1,36 @@
-//! Specifies which stateful objects a command is allowed to delete or replace.
+//! Specifies what a command permits Anneal to do to stateful objects.
 
-use crate::command::PlannedStep;
+use crate::command::{Plan, PlannedStep};
 use crate::id::{InstanceId, Text};
 
 /// Maximum number of instances in an [`Approval`], so that applying one log entry stays fast. The
 /// proposer splits a longer list over several `Approve` commands.
 pub const MAX_APPROVALS_PER_ENTRY: usize = 1_000;
 
-/// Maximum number of instances in [`PlannedActions`], which are applied in a single log entry.
+/// Maximum number of instances in [`PlannedActions`], which are applied in a single log entry. A
+/// [`Plan`] has no such limit.
 pub const MAX_PLANNED_ACTIONS: usize = 5_000;
 
-/// The deletions and replacements that a stack change consents to.
+/// The actions that a stack change permits.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Consent {
-    /// Allows every deletion and replacement that the change causes, until the stack converges.
-    /// Used for a submission without a plan, and for a rollback.
+    /// Permits every action that the change causes. Used for a submission without a plan.
     #[default]
     Submission,
-    /// Consents to deleting the resources that the change removes, and to deleting or replacing the
-    /// instances listed here.
+    /// Permits exactly the actions that a plan lists.
+    Permits(Box<Plan>),
+    /// Permits in-place updates, and undoing the creates and deletes of the stack's unfinished
+    /// change. The state machine substitutes this variant for `Submission` in a rollback.
+    Rollback,
+    /// A template's plan at feature level 2. Consents to deleting the resources that the change
+    /// removes, and to deleting or replacing the instances listed here.
     Plan {
         approval: Approval,
         /// Instances to replace even if their provider requires no replacement.
         replace: Vec<InstanceId>,
     },
-    /// Like [`Consent::Plan`], but the plan also lists actions to perform, such as forced updates.
-    /// The state machine does not check whether removed resources are protected, because the
-    /// planner has already done so.
+    /// A Terraform plan at feature level 2. Like [`Consent::Plan`], but the plan also lists actions
+    /// to perform, such as forced updates.
     Actions(Box<PlannedActions>),
     /// Consents only to deleting the resources that the change removes. Used when a scaling signal
     /// resizes a group.
@@ -115,6 +119,8 @@ pub enum ConsentScope {
     Removals,
     /// No consent is given. See [`Consent::Withheld`].
     Withheld,
+    /// See [`Consent::Rollback`].
+    Rollback,
 }
 
 impl Consent {
@@ -126,11 +132,29 @@ impl Consent {
         }
     }
 
+    /// Returns the plan's items for `Consent::Permits`, and none for the other variants.
+    pub fn plan_items(&self) -> &[crate::command::PlanItem] {
+        match self {
+            Consent::Permits(plan) => &plan.items,
+            _ => &[],
+        }
+    }
+
+    /// Returns whether the change is the plan of a Terraform configuration. The state machine does
+    /// not check whether such a change removes protected resources, because the planner has done so.
+    pub fn is_configuration(&self) -> bool {
+        match self {
+            Consent::Permits(plan) => plan.configuration.is_some(),
+            other => other.actions().is_some(),
+        }
+    }
+
     /// Returns the `ConsentScope` that corresponds to this variant.
     pub fn scope(&self) -> ConsentScope {
         match self {
             Consent::Submission => ConsentScope::Submission,
-            Consent::Plan { .. } | Consent::Actions(_) => ConsentScope::Plan,
+            Consent::Permits(_) | Consent::Plan { .. } | Consent::Actions(_) => ConsentScope::Plan,
+            Consent::Rollback => ConsentScope::Rollback,
             Consent::Removals => ConsentScope::Removals,
             Consent::Withheld => ConsentScope::Withheld,
         }

@@ -80,6 +80,8 @@ pub enum ErrorClass {
     /// Not a real error: the action is waiting for an external condition and must be called again.
     /// Does not count towards the retry limit.
     Pending,
+    /// Repeating the call may be unsafe, so the action ends until a user asks for it again.
+    Final,
 }
 
 /// An action failure reported by the provider.
@@ -145,6 +147,11 @@ pub enum ActionResult {
         /// Transitive dependents that, according to their providers, must also be replaced.
         cascade: Vec<InstanceId>,
     },
+    /// The update would change the object, but has no permit to do so. The object was left unchanged.
+    NeedsPermit {
+        /// Describes the properties that would change.
+        reason: Text,
+    },
     /// The engine did not start the action.
     Declined { reason: Text },
     /// The provider reported an error.
@@ -186,6 +193,7 @@ impl ActionResult {
             ) => physical_id.as_ref(),
             Self::LatePhysicalId { physical_id } => Some(physical_id),
             Self::NeedsReplace { .. }
+            | Self::NeedsPermit { .. }
             | Self::Declined { .. }
             | Self::Gone
             | Self::Conflict { .. }

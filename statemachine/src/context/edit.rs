@@ -6,7 +6,7 @@ use crate::command::IdScope;
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::level::Feature;
-use crate::row::{InstanceRow, ObservedState, Role, RowKey, TombstoneRow};
+use crate::row::{InstanceRow, ObservedState, Role};
 use crate::state::displacement::may_delete_before_create;
 use crate::state::instance::{Instance, LifecycleState};
 
@@ -217,7 +217,7 @@ impl ApplyContext<'_> {
 
     /// Re-evaluates the dependencies and dependents that may be waiting for this instance's
     /// lifecycle state to change.
-    fn wake_neighbours(&mut self, id: InstanceId) {
+    pub(super) fn wake_neighbours(&mut self, id: InstanceId) {
         let dependencies: Vec<InstanceId> = self.state.instance(id).row.requires.to_vec();
         for required in dependencies {
             if self.state.instances.contains_key(&required)
@@ -443,7 +443,7 @@ impl ApplyContext<'_> {
         requirers
     }
 
-    fn detach(&mut self, id: InstanceId, requirers: &[InstanceId]) {
+    pub(super) fn detach(&mut self, id: InstanceId, requirers: &[InstanceId]) {
         for requirer in requirers {
             let requires = &self.state.instance(*requirer).row.requires;
             let without = requires
@@ -453,116 +453,6 @@ impl ApplyContext<'_> {
                 .collect();
             self.set_requires(*requirer, without);
         }
-    }
-
-    /// Removes an instance from the state without deleting its object.
-    pub(crate) fn forget(&mut self, id: InstanceId) {
-        let stance = LifecycleState::of(&self.state.instance(id).row);
-        if self.state.instance(id).row.in_flight().is_some() {
-            // End the assignment first to keep the in-flight counts correct.
-            self.edit(id, |row| row.assignment = None);
-        }
-        assert!(
-            stance.can_transition_to(LifecycleState::None),
-            "nothing is forgotten from {stance:?}"
-        );
-        let has_vanished =
-            self.state.wanted_unless_cascaded(id) && self.state.instance(id).row.seen_present;
-        if has_vanished {
-            // The object disappeared although the template still declares it, so record drift.
-            // Recreating the object is then an automatic repair, not a change that a user
-            // requested.
-            let (owner, needs_consent) = (instance_owner(self, id), self.needs_consent(id));
-            self.record_drift(owner);
-            let extras = &mut self.state.resource_mut(owner).row.extras;
-            extras.edit(|extras| extras.automatic.is_recreating |= needs_consent);
-        }
-        if self.state.instance(id).row.is_current() {
-            let owner = instance_owner(self, id);
-            self.unsettle(owner);
-            self.flush_unsettle_notifications(owner);
-        }
-        self.clear_retry_state(crate::id::RetrySubject::Instance(id));
-        self.end_signal_wait(id);
-        self.remove_signals(id);
-        self.clear_slot_of_instance(id);
-        self.count_unwanted(id, false);
-        self.finish_deletion_step(id);
-        self.wake_neighbours(id);
-        if self.state.instance(id).row.had_lost_call {
-            self.write_tombstone(id, has_vanished);
-        }
-        let requirers: Vec<InstanceId> = self.state.requirers_of(id).collect();
-        self.detach(id, &requirers);
-        self.set_requires(id, Box::default());
-        self.set_physical_id(id, None);
-        let instance = self
-            .state
-            .instances
-            .remove(&id)
-            .expect("the instance exists");
-        let row = &instance.row;
-        self.state.unknown_instances -= usize::from(row.is_unknown());
-        self.state.targets.remove(id, &row.outputs);
-        for definition in row.definitions().into_iter().flatten() {
-            self.drop_definition(definition);
-        }
-        if let Some(host) = row.required_host() {
-            let stack = self.state.resource(row.resource).row.stack;
-            self.state.remove_from_host(host.clone(), id, stack);
-        }
-        for output in row.outputs.iter() {
-            self.remove(RowKey::Attribute(id, output.name.clone()));
-        }
-        if row.seen_present {
-            self.remove(RowKey::Private(id));
-            self.remove(RowKey::Properties(id));
-        }
-        self.touched.instances.insert(id);
-        let owner = row.resource;
-        let stack = {
-            let resource = self.state.resource_mut(owner);
-            if resource.current == Some(id) {
-                resource.current = None;
-            }
-            resource.undepose(id);
-            resource.row.stack
-        };
-        let lists = self.state.stack_mut(stack);
-        lists.drifted.remove(&id);
-        lists.held.remove(&id);
-        lists.early_deletes.remove(&id);
-        self.schedule_stack_check(stack);
-        self.enqueue(owner);
-        self.wake_blocked(id);
-    }
-
-    /// Writes a tombstone for an instance that is being removed. An engine may still report an
-    /// object for the instance, and the tombstone identifies the stack and resource to which that
-    /// object belongs.
-    fn write_tombstone(&mut self, id: InstanceId, has_vanished: bool) {
-        let row = &self.state.instance(id).row;
-        // If an engine later reports an object for this instance, that object is normally deleted
-        // as a stray. Exempt a stateful object that was reported missing, because the provider may
-        // have been mistaken.
-        let is_spared = has_vanished && self.needs_consent(id);
-        let resource = &self.state.resource(row.resource).row;
-        let stack = &self.state.stack(resource.stack).row;
-        let tombstone = TombstoneRow {
-            stack: resource.stack,
-            namespace: stack.namespace.clone(),
-            stack_name: stack.name.clone(),
-            resource: resource.name.clone(),
-            definition: row.definition,
-            traits: row.traits,
-            host: row.host.clone(),
-            token: crate::id::Token(self.index),
-            wall_ms: self.stamp.wall_ms,
-            retained: row.physical_id.clone().filter(|_| is_spared),
-        };
-        self.hold_definition(tombstone.definition);
-        self.state.tombstones.insert(id, tombstone);
-        self.touch_tombstone(id);
     }
 
     /// Re-evaluates `holder` because another resource needs its object's name. `holder` may now be
@@ -591,6 +481,6 @@ impl ApplyContext<'_> {
     }
 }
 
-fn instance_owner(context: &ApplyContext<'_>, id: InstanceId) -> ResourceId {
+pub(super) fn instance_owner(context: &ApplyContext<'_>, id: InstanceId) -> ResourceId {
     context.state.instance(id).row.resource
 }

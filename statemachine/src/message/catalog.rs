@@ -127,6 +127,11 @@ messages! {
         GoneBeforeUpdate = "gone_before_update" => ("the object to update no longer exists");
         /// A vanished object was removed from the state.
         Gone = "gone" => ("the object no longer exists");
+        /// An object that was reported missing has a successor, and is no longer tracked.
+        MissingReplaced { physical_id: Option<Text> } = "missing_replaced" => (
+            "a new object replaces the missing object{}, which is no longer managed",
+            suffix(" ", physical_id)
+        );
         /// A late report identified an object, which is now tracked.
         LateIdRecorded { physical_id: Text } = "late_id_recorded"
             => ("recorded the physical id {physical_id}");
@@ -378,6 +383,22 @@ messages! {
         RepairHeld = "repair_held" => (
             "repair needs approval: the drift returned after 3 repairs in a row; if another system \
              manages the property, list the property in ignore_changes"
+        );
+        /// Creating a stateful object needs approval.
+        CreationHeld = "creation_held"
+            => ("creation needs approval: the last plan or stack update does not cover it");
+        /// Updating a stateful object needs approval.
+        UpdateHeld { reason: Text } = "update_held"
+            => ("update needs approval: the last plan did not show a change to {reason}");
+        /// The provider cannot find the object, and recreating the object needs approval.
+        MissingHeld = "missing_held" => (
+            "recreation needs approval: the provider cannot find the object; if the credentials, \
+             region or endpoint were wrong, correct them and apply again"
+        );
+        /// A protected object is due for deletion, which no approval allows.
+        DeletionProtected = "deletion_protected" => (
+            "the object is protected and will not be deleted; declare the resource to keep the \
+             object, or declare it without protection and then remove it"
         );
         /// No engine accepts work, although no member is drained.
         EnginesStopped { stack: Text } = "engines_stopped" => (

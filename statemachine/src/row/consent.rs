@@ -147,6 +147,13 @@ pub struct ConsentExtras {
     pub deletion_admitted: bool,
     /// Set if the create reported an unhealthy object, and the object has never been healthy.
     pub failed_create: bool,
+    /// Set if the object was imported. A rollback never destroys such an object.
+    pub is_imported: bool,
+    /// Set from the first attempt to recreate an object that was reported missing, until the object
+    /// is found again.
+    pub is_missing: bool,
+    /// Set if the pending replacement was scheduled by a plan because of changed values.
+    pub is_replaced_by_plan: bool,
     pub hold: Option<Box<Hold>>,
 }
 
@@ -160,13 +167,16 @@ impl SharedDefault for ConsentExtras {
                 approved_at: 0,
                 deletion_admitted: false,
                 failed_create: false,
+                is_imported: false,
+                is_missing: false,
+                is_replaced_by_plan: false,
                 hold: None,
             }
         }
     }
 }
 
-/// The reason why a replacement or drift repair is waiting for an operator's approval. A deletion
+/// The reason why an action is waiting for an operator's approval. A create or a deletion
 /// that waits for approval has no variant, because that state can be computed from other stored
 /// data.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -184,4 +194,13 @@ pub enum Hold {
     /// The object drifted again after each of several consecutive repairs, so the next repair needs
     /// approval.
     RecurringDrift,
+    /// The object is missing, and nothing permits recreating it.
+    Missing,
+    /// The provider would update the object, and nothing permits that.
+    Update {
+        /// Identifies the desired state, as for a replacement.
+        fingerprint: Digest,
+        /// The properties that would change.
+        reason: Text,
+    },
 }

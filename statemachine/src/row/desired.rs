@@ -30,6 +30,9 @@ pub struct DesiredExtras {
     pub parameters_used: Box<[Text]>,
     /// The resource's policy, or `None` for the default policy.
     pub policy: Option<Box<Policy>>,
+    /// Set in an undo record if the resource had no object yet, so that a rollback has no object to
+    /// recreate.
+    pub had_no_object: bool,
 }
 
 sparse_fields!(DesiredRow.extras: DesiredExtras);

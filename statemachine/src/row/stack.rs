@@ -3,7 +3,7 @@
 use crate::command::{ConsentScope, Import, StackAction, StackOptions};
 use crate::digest::Digest;
 use crate::id::{RequestId, ResourceId, Revision, Text};
-use crate::row::StackConsent;
+use crate::row::{StackConsent, StackPermits};
 
 /// The persisted state of a stack.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -57,6 +57,7 @@ pub struct StackRow {
     /// Saved revisions that can be restored, oldest first.
     pub snapshots: Vec<Snapshot>,
     pub consent: StackConsent,
+    pub permits: StackPermits,
 }
 
 /// The most recent stack-level action. This is informational only, and the convergence rules never
@@ -139,7 +140,18 @@ impl StackRow {
             abandoning: false,
             snapshots: Vec::new(),
             consent: StackConsent::default(),
+            permits: StackPermits::default(),
         }
+    }
+
+    /// Returns whether the stack is a Terraform configuration, which changes only through plans.
+    pub fn is_configuration(&self) -> bool {
+        self.consent.plan.is_some()
+    }
+
+    /// Returns the revision that an automatic rollback restores.
+    pub fn undo_target(&self) -> Revision {
+        self.permits.undo_to.max(self.settled_revision)
     }
 
     /// Returns the stack's deadline in milliseconds on the state machine's clock, or `None` if no
@@ -214,4 +226,11 @@ pub enum PendingStep {
     ResetFailures,
     /// Apply the change's imports.
     Import(Vec<Import>),
+    /// Void old grants, and re-evaluate the resources that have pending work.
+    Review {
+        /// Grants from before this log index are removed.
+        revoke_before: u64,
+        /// The last resource reviewed so far, in name order.
+        after: Option<Text>,
+    },
 }

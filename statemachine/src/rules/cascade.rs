@@ -8,6 +8,7 @@
 use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::permit::is_protected;
 use crate::row::{Action, InstanceRow};
 use crate::rules::delete::deletes_before_create;
 use crate::rules::order::is_deleted_first;
@@ -90,10 +91,8 @@ fn is_exempt_from_cascade(state: &State, id: ResourceId) -> bool {
 }
 
 pub(crate) fn is_irreplaceable(state: &State, id: ResourceId) -> bool {
-    let resource = state.resource(id);
-    let policy = resource.policy();
-    state.stack(resource.row.stack).row.options.protect
-        || policy.is_some_and(|policy| policy.protect || policy.restricted.replace)
+    let policy = state.resource(id).policy();
+    is_protected(state, id) || policy.is_some_and(|policy| policy.restricted.replace)
 }
 
 /// Returns the resource name of the first instance in `ids` that must not be replaced.

@@ -19,8 +19,8 @@ use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::outcome::ChunkRejection;
+use crate::permit::inherit::automatic_trigger;
 use crate::row::{Action, AssignmentRow, InstanceRow, ObservedState};
-use crate::rules::cause::{automatic_trigger, stack_consent};
 use crate::rules::order::apply_order_wait;
 use crate::rules::settle::dependency_instances;
 use crate::state::State;
@@ -122,7 +122,9 @@ pub(crate) fn check_follower(
         (true, true) => Ok(Follower::AnyInputs),
         // A `Conditional` update runs whenever its inputs change. That is unsafe if the stack has
         // an applied plan, because the plan may have excluded this instance from updates.
-        (false, true) if stack_consent(state, id).plan.is_none() => Ok(Follower::Conditional),
+        (false, true) if !state.stack(resource.row.stack).row.is_configuration() => {
+            Ok(Follower::Conditional)
+        }
         (false, _) => Err(ChunkRejection::NotACreate),
     }
 }
@@ -144,7 +146,10 @@ pub(crate) fn is_outdated_follower(state: &State, id: InstanceId) -> bool {
                 || !is_undisturbed(state, *id)
         })
     };
-    let consent = stack_consent(state, row.resource);
+    let consent = &state
+        .stack(state.resource(row.resource).row.stack)
+        .row
+        .consent;
     consent.planned_at.max(consent.drifted_at) > flight.token.0
         || is_outdated(&id)
         || row.requires.iter().any(is_outdated)
@@ -161,7 +166,9 @@ pub(crate) fn withdraws_follower(state: &State, id: InstanceId, result: &ActionR
         return false;
     }
     match result {
-        ActionResult::Declined { .. } | ActionResult::NeedsReplace { .. } => true,
+        ActionResult::Declined { .. }
+        | ActionResult::NeedsReplace { .. }
+        | ActionResult::NeedsPermit { .. } => true,
         // Discard a result that may be based on new values from an unfinished dependency. The
         // dependency's change must be recorded first, because this update inherits its origin (user
         // edit or automatic change).

@@ -3,6 +3,7 @@
 
 use crate::id::{InstanceId, ResourceId};
 use crate::outcome::{HoldReason, WaitReason};
+use crate::permit::Permit;
 use crate::row::Action;
 use crate::rules::Readiness;
 use crate::rules::current::is_type_change_restricted;
@@ -37,9 +38,12 @@ pub(crate) fn apply_readiness(
     if is_type_change_restricted(state, id) {
         return Readiness::Blocked(failed_without_retry(1));
     }
+    if let Some(retry_state) = resource.retry_state.as_deref().filter(|it| it.is_final()) {
+        return Readiness::Blocked(failed_without_retry(retry_state.attempts));
+    }
     let held = resource.current.filter(|current| state.wanted(*current));
     let held = held.and_then(|current| hold_reason(state, current));
-    if let Some(reason) = held.filter(HoldReason::is_destructive) {
+    if let Some(reason) = held.filter(HoldReason::is_blocking) {
         return Readiness::Blocked(WaitReason::Held(reason));
     }
     if let Err((first, second)) = required_host(state, id) {
@@ -132,6 +136,9 @@ fn required_action(state: &State, id: ResourceId) -> Result<Action, WaitReason> 
         .find(|deposed| state.instance(*deposed).row.is_delete_first());
     match predecessor {
         Some(predecessor) => Err(WaitReason::PredecessorFirst(predecessor)),
+        None if Permit::to_create(state, id).is_none() => {
+            Err(WaitReason::Held(HoldReason::Creation))
+        }
         None => Ok(Action::Create),
     }
 }

@@ -10,8 +10,8 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::level::Feature;
 use crate::message::Message;
+use crate::permit::{Depose, Evidence, Permit};
 use crate::row::{ObservedState, Role};
-use crate::rules::consent::may_replace;
 use crate::rules::failure::FailedAttempt;
 use crate::rules::probe::can_repeat_create;
 use crate::rules::settle::desired_fingerprint;
@@ -24,10 +24,28 @@ impl ApplyContext<'_> {
     pub(crate) fn update_current_instance(&mut self, id: ResourceId) -> bool {
         self.repair_pending_drift(id)
             || self.move_renamed(id)
+            || self.resolve_missing(id)
             || self.forget_absent(id)
             || self.start_fallback(id)
             || (self.dependents_notified(id)
                 && (self.restore_deposed(id) || self.replace_on_type_change(id)))
+            || self.hold_create(id)
+    }
+
+    /// Adds an instance without an object to a resource that has no permit to create one. An
+    /// operator approves the create through that instance.
+    fn hold_create(&mut self, id: ResourceId) -> bool {
+        let resource = self.state.resource(id);
+        let is_due = resource.current.is_none() && resource.unsettled == 0 && !self.loading;
+        let Some(definition) = resource.definition().filter(|_| is_due) else {
+            return false;
+        };
+        let is_held = Permit::to_create(self.state, id).is_none()
+            && !self.awaits_plan_items(resource.row.stack);
+        if is_held {
+            self.add_planned(id, definition);
+        }
+        is_held
     }
 
     /// Starts repairing reported drift of the current instance if the policy allows a repair.
@@ -46,7 +64,11 @@ impl ApplyContext<'_> {
                 && (!self.state.wanted(*instance) || is_unusable(self.state, *instance))
         });
         if let Some(instance) = leftover {
-            self.forget(instance);
+            self.forget(Permit::to_forget(
+                self.state,
+                instance,
+                Evidence::NeverCreated,
+            ));
         }
         leftover.is_some()
     }
@@ -65,16 +87,15 @@ impl ApplyContext<'_> {
         //
         // Always keep the current object while the state is being loaded, because loading must not
         // change any rows.
-        let is_kept = |current| {
-            !self.state.instance(current).row.is_absent()
-                && (self.loading || !may_replace(self.state, current))
-        };
-        if self.state.resource(id).current.is_some_and(is_kept) {
+        let current = self.state.resource(id).current;
+        let current = current.filter(|current| self.state.instance(*current).row.may_exist());
+        let mut displaced = current.and_then(|current| Permit::to_depose(self.state, current));
+        if current.is_some() && (self.loading || displaced.is_none()) {
             return false;
         }
         let mut pending = BTreeSet::from([deposed]);
         while let Some(deposed) = pending.pop_first() {
-            self.restore_instance(deposed);
+            self.restore_instance(deposed, displaced.take());
             // The cancelled replacement no longer needs its dependents to be deleted, so clear
             // their `cascade_replace` flags.
             //
@@ -86,14 +107,22 @@ impl ApplyContext<'_> {
         true
     }
 
-    pub(crate) fn restore_instance(&mut self, deposed: InstanceId) {
+    /// Makes a deposed instance current again. `displaced` is required if the current instance has
+    /// an object.
+    pub(crate) fn restore_instance(
+        &mut self,
+        deposed: InstanceId,
+        displaced: Option<Permit<Depose>>,
+    ) {
         let id = self.state.instance(deposed).row.resource;
-        if let Some(current) = self.state.resource(id).current {
-            if self.state.instance(current).row.is_absent() {
-                self.forget(current);
-            } else {
-                self.depose(current, false);
-            }
+        if let Some(permit) = displaced {
+            self.depose(permit, false);
+        } else if let Some(planned) = self.state.resource(id).current {
+            self.forget(Permit::to_forget(
+                self.state,
+                planned,
+                Evidence::NeverCreated,
+            ));
         }
         self.set_role(deposed, Role::Current);
         self.record_output_change(deposed);
@@ -132,11 +161,13 @@ impl ApplyContext<'_> {
             }
             return false;
         }
-        let is_due =
-            |current: &_| is_type_change_due(self.state, id) && may_replace(self.state, *current);
         // Do not start a replacement while the state is being loaded. At that point, it is not yet
         // known whether the instance must be replaced together with one of its dependencies.
-        let Some(current) = resource.current.filter(|it| !self.loading && is_due(it)) else {
+        let is_due = !self.loading && is_type_change_due(self.state, id);
+        let Some(current) = resource.current.filter(|_| is_due) else {
+            return false;
+        };
+        let Some(permit) = Permit::to_replace(self.state, current) else {
             return false;
         };
         let row = &self.state.instance(current).row;
@@ -144,7 +175,7 @@ impl ApplyContext<'_> {
         // Assume that they might, unless one of the types has no external object.
         let is_external = |traits: TypeTraits| !traits.derived_id;
         let may_share_name = is_external(row.traits) && is_external(resource.traits());
-        self.replace(id, Message::TypeChanged, may_share_name);
+        self.replace(permit, Message::TypeChanged, may_share_name);
         self.delete_same_type_first(id);
         true
     }
@@ -175,7 +206,10 @@ impl ApplyContext<'_> {
 
     /// Specifies whether a deposed instance is deleted before its replacement is created.
     pub(crate) fn set_delete_first(&mut self, id: InstanceId, before_successor: bool) {
-        if let Role::Deposed { since, .. } = self.state.instance(id).row.role {
+        let row = &self.state.instance(id).row;
+        if let Role::Deposed { since, .. } = row.role
+            && !row.consent.is_missing
+        {
             let role = Role::Deposed {
                 since,
                 before_successor,
@@ -189,17 +223,27 @@ impl ApplyContext<'_> {
     ///
     /// If `may_share_name` is set, the old object is deleted first by default. With a shared name,
     /// deleting it last could destroy the new object.
-    pub(crate) fn replace(&mut self, id: ResourceId, reason: Message, may_share_name: bool) {
+    pub(crate) fn replace(
+        &mut self,
+        permit: Permit<Depose>,
+        reason: Message,
+        may_share_name: bool,
+    ) {
+        let Depose(current) = *permit.action();
+        let id = self.state.instance(current).row.resource;
+        self.grant_successor(current);
+        if self.state.instance(current).row.consent.is_missing {
+            self.edit_metadata(current, |row| {
+                row.consent.extras.edit(|extras| extras.is_missing = false);
+            });
+        }
         let resource = self.state.resource(id);
-        let current = resource
-            .current
-            .expect("a resource that is being replaced has a current instance");
         let policy = resource.policy().map(|policy| policy.replacement);
         let may_share_name = may_share_name && self.state.has(Feature::ReplacementOrderByType);
         let delete_first = policy.unwrap_or_default().deletes_first(may_share_name);
         let desired = desired_fingerprint(self.state, id).map(Box::new);
         self.emit_instance(current, EventKind::Replacing, reason);
-        self.depose(current, delete_first);
+        self.depose(permit, delete_first);
         let extras = &mut self.state.resource_mut(id).row.extras;
         extras.edit(|extras| extras.replacing = desired);
         self.touch_resource(id);
@@ -207,8 +251,9 @@ impl ApplyContext<'_> {
     }
 
     /// Marks a current instance as replaced. The instance can then be deleted without further
-    /// approval, so the caller must have checked that the replacement is allowed.
-    pub(crate) fn depose(&mut self, id: InstanceId, before_successor: bool) {
+    /// approval.
+    pub(crate) fn depose(&mut self, permit: Permit<Depose>, before_successor: bool) {
+        let Depose(id) = *permit.action();
         self.release_hold(id);
         let role = Role::Deposed {
             since: self.index,
@@ -232,6 +277,7 @@ pub(crate) fn is_type_change_due(state: &State, id: ResourceId) -> bool {
         && row.is_present()
         && state.wanted(current)
         && type_name(row.definition) != type_name(definition)
+        && !state.is_left_alone(current)
 }
 
 /// Returns whether the resource's type has changed, but `restricted_actions` forbids the replacement.

@@ -5,11 +5,13 @@ use crate::command::{DeletionPolicy, Hook};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::WaitReason;
+use crate::permit::{Evidence, Forget, Permit};
 use crate::row::{Action, Role};
 use crate::rules::Readiness;
-use crate::rules::failure::retry_readiness;
+use crate::rules::failure::{failed_without_retry, retry_readiness};
 use crate::rules::hold::hold_reason;
 use crate::rules::hook::{awaits_enclosing_update, hook_readiness};
 use crate::rules::order::delete_order_wait;
@@ -39,6 +41,13 @@ pub(crate) fn delete_readiness(
     }
     if let Some(reason) = hold_reason(state, id) {
         return Readiness::Blocked(WaitReason::Held(reason));
+    }
+    if Permit::to_delete(state, id).is_none() {
+        // The object is missing, or is tainted and stays until the next plan.
+        return Readiness::Blocked(match instance.row.role {
+            Role::Current => failed_without_retry(1),
+            Role::Deposed { .. } => WaitReason::SuccessorNotSettled,
+        });
     }
     if let Some(wait) = delete_order_wait(state, id).or_else(|| delete_blocker(state, id, covered))
     {
@@ -117,7 +126,9 @@ pub(crate) fn deletes_before_create(state: &State, id: InstanceId) -> bool {
             // engine has not started it. The object would then survive. Return `false` in that
             // case, so that the object stays linked to its dependents.
             Some(_) => {
-                instance.row.may_delete_before_create() && !instance.row.is_delete_revocable()
+                instance.row.may_delete_before_create()
+                    && !instance.row.is_delete_revocable()
+                    && !state.wanted(id)
             }
             None => name_claimant(state, id).is_some(),
         }
@@ -141,14 +152,18 @@ fn blocks_early_delete(state: &State, requirer: InstanceId) -> bool {
 ///
 /// Partially created (tainted) and orphaned objects are deleted even with `deletion_policy:
 /// retain`, because they were never in use.
-fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
+fn instance_to_retain(state: &State, id: ResourceId) -> Option<Permit<Forget>> {
     let row = &state.resource(id).row;
     if state.stack(row.stack).abandons(&row.name) {
         // Abandoning a stack leaves all its objects in place, so an instance need not wait for its
         // dependents to be removed first.
-        let is_abandoned =
-            |id: &InstanceId| state.instance(*id).row.is_present() && !state.wanted(*id);
-        return state.instances_of(id).find(is_abandoned);
+        let is_abandoned = |id: &InstanceId| {
+            let row = &state.instance(*id).row;
+            (row.is_present() || (row.is_unknown() && state.has(Feature::Permits)))
+                && !state.wanted(*id)
+        };
+        let abandoned = state.instances_of(id).find(is_abandoned)?;
+        return Some(Permit::to_forget(state, abandoned, Evidence::Requested));
     }
     let policy = state.resource(id).policy()?;
     if policy.deletion != DeletionPolicy::Retain {
@@ -156,7 +171,7 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
     }
     let is_untainted = |instance: &InstanceId| !state.instance(*instance).row.tainted;
     let mut instances = state.instances_of(id).filter(is_untainted);
-    instances.find(|instance| {
+    let retained = instances.find(|instance| {
         let readiness = delete_readiness(state, *instance, |_| false);
         matches!(
             readiness,
@@ -164,7 +179,8 @@ fn instance_to_retain(state: &State, id: ResourceId) -> Option<InstanceId> {
                 | Readiness::Later(..)
                 | Readiness::Blocked(WaitReason::Failed { .. })
         )
-    })
+    })?;
+    Permit::to_delete(state, retained).map(Into::into)
 }
 
 impl ApplyContext<'_> {
@@ -178,19 +194,24 @@ impl ApplyContext<'_> {
             if !self.state.resources.contains_key(&id) {
                 continue;
             }
-            if let Some(instance) = instance_to_retain(self.state, id) {
-                self.retain_instance(instance);
+            if let Some(permit) = instance_to_retain(self.state, id) {
+                self.retain_instance(permit);
                 return true;
             }
         }
         false
     }
 
-    pub(crate) fn retain_instance(&mut self, instance: InstanceId) {
+    pub(crate) fn retain_instance(&mut self, permit: Permit<Forget>) {
+        let Forget(instance) = *permit.action();
         self.emit_instance(instance, EventKind::Forgotten, Message::Retained);
-        let retained_id = self.state.instance(instance).row.physical_id.clone();
-        self.forget(instance);
-        if let Some(tombstone) = self.state.tombstones.get_mut(&instance) {
+        let row = &self.state.instance(instance).row;
+        let (retained_id, is_unknown) = (row.physical_id.clone(), row.is_unknown());
+        self.forget(permit);
+        if is_unknown {
+            // The interrupted call may still report its object, which must not be deleted as a stray.
+            self.drop_tombstone(instance);
+        } else if let Some(tombstone) = self.state.tombstones.get_mut(&instance) {
             tombstone.retained = retained_id;
             self.touch_tombstone(instance);
         }

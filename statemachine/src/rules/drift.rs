@@ -5,7 +5,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::InstanceId;
 use crate::message::Message;
-use crate::row::{ObservedState, ReportedDrift};
+use crate::row::{Hold, ObservedState, ReportedDrift};
 use crate::state::State;
 
 /// Returns an instance's drift policy: the resource's override, or otherwise the stack's default.
@@ -91,7 +91,7 @@ impl ApplyContext<'_> {
         match drift {
             ReportedDrift::Vanished => {
                 self.emit_instance(id, EventKind::Gone, Message::Gone);
-                self.forget(id);
+                self.recreate(id);
             }
             ReportedDrift::Changed => self.edit(id, |row| {
                 row.drift = None;
@@ -119,8 +119,13 @@ impl ApplyContext<'_> {
             ReportedDrift::Replaced => return self.replace_marked(id),
             _ => {}
         }
-        let should_repair =
-            drift_policy(self.state, id) == DriftPolicy::Heal && !row.is_repair_held();
+        let should_repair = drift_policy(self.state, id) == DriftPolicy::Heal
+            && !row.is_repair_held()
+            && !row.consent.is_missing;
+        if should_repair && self.is_recreation_protected(id, drift) {
+            self.set_hold(id, Hold::Missing);
+            return false;
+        }
         if should_repair {
             self.repair_drift(id, drift);
         }
@@ -132,7 +137,10 @@ impl ApplyContext<'_> {
         if drift.is_none_or(ReportedDrift::is_mark) {
             return false;
         }
-        self.edit_metadata(id, |row| row.drift = None);
+        self.edit_metadata(id, |row| {
+            row.drift = None;
+            row.consent.extras.edit(|extras| extras.is_missing = false);
+        });
         if self.state.instance(id).row.is_repair_held() {
             self.release_hold(id);
         }

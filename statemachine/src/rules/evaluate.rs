@@ -32,6 +32,7 @@ impl ApplyContext<'_> {
 
     fn evaluate_resource(&mut self, id: ResourceId) {
         self.clear_resolved_conflict(id);
+        self.inherit_grant(id);
         while self.update_current_instance(id) {}
         self.release_outdated_hold(id);
         self.reach_hook(id);

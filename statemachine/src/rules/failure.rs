@@ -1,9 +1,10 @@
 //! Failure handling: attempt limits per error class, exponential backoff, and the stack's
 //! `on_failure` policy.
 //!
-//! Retries continue after a resource is marked as failed, because the cause may be temporary.
+//! Retries continue after a resource is marked as failed, because the cause may be temporary. The
+//! exception is [`ErrorClass::Final`].
 
-use crate::command::{ErrorClass, OnFailure, Settings, StackAction};
+use crate::command::{ConsentScope, ErrorClass, OnFailure, Settings, StackAction};
 use crate::context::{ApplyContext, put_retry_row};
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, StackId, Text};
@@ -252,9 +253,13 @@ impl ApplyContext<'_> {
             retrying.iter().take(limit).copied().collect()
         };
         let remaining = limit - batch.len();
+        let renews = self.state.stack(stack).row.permits.renews_failed;
         for subject in batch {
             match subject {
                 RetrySubject::Resource(id) => {
+                    if renews {
+                        self.renew_grant(id);
+                    }
                     self.replan_replacement(id);
                     self.reset_signal_wait(id);
                 }
@@ -268,6 +273,9 @@ impl ApplyContext<'_> {
         };
         for id in fallbacks {
             self.end_fallback(id, true);
+            if renews {
+                self.grant_for_revision(id, ConsentScope::Submission, None);
+            }
         }
         let stack = self.state.stack(stack);
         stack.retrying.is_empty() && stack.fallbacks.is_empty()
@@ -305,6 +313,7 @@ fn attempt_limit(settings: &Settings, class: ErrorClass) -> u32 {
         ErrorClass::Permanent => settings.permanent_attempts,
         ErrorClass::Conflict => settings.conflict_attempts,
         ErrorClass::Pending => u32::MAX,
+        ErrorClass::Final => 1,
     }
 }
 
@@ -343,7 +352,7 @@ pub(crate) fn retry_readiness(
         };
         return Readiness::Later(action, not_before_ms, reason);
     }
-    if !state.has(Feature::RetryAfterFailure) {
+    if retry_state.is_final() || !state.has(Feature::RetryAfterFailure) {
         return Readiness::Blocked(failed_without_retry(attempts));
     }
     let reason = WaitReason::Failed {

@@ -9,7 +9,8 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
-use crate::row::{ObservedState, Predecessor};
+use crate::permit::{Permit, live_grant, needs_grant};
+use crate::row::{Grant, GrantSource, ObservedState, Predecessor};
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -29,13 +30,7 @@ impl ApplyContext<'_> {
         // Some stacks, such as Terraform configurations, perform only the actions that their plan
         // lists. Never fall back to the old definition in such a stack, because the plan does not
         // include recreating the old object.
-        let follows_plans = self
-            .state
-            .stack(resource.row.stack)
-            .row
-            .consent
-            .plan
-            .is_some();
+        let follows_plans = self.state.stack(resource.row.stack).row.is_configuration();
         if self.state.has(Feature::ReplacementFallback)
             && !follows_plans
             && (row.is_delete_first() || is_changed_by_cascade)
@@ -206,7 +201,13 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     // Switch to the previous definition even if the stack is stopped, because resuming the stack
     // does not re-evaluate this resource. Switching is harmless: a stopped stack starts no action.
     let is_pending = retry_state.failed && previous.fallback_after.is_none() && has_no_object;
-    is_pending.then(|| previous.clone())
+    // A plan does not show the old definition, so its permit to create does not cover a fallback.
+    let is_permitted = || {
+        let source = live_grant(state, id).map(Grant::source);
+        !needs_grant(state, id)
+            || (source != Some(GrantSource::Plan) && Permit::to_create(state, id).is_some())
+    };
+    (is_pending && is_permitted()).then(|| previous.clone())
 }
 
 /// Checks that resource `id` still depends on every resource that its `previous` definition

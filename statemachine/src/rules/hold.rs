@@ -1,14 +1,14 @@
 //! Tracks the actions that are held until an operator approves them.
 
 use crate::context::ApplyContext;
-use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::level::Feature;
 use crate::outcome::HoldReason;
-use crate::row::Hold;
+use crate::permit::inherit::automatic_trigger;
+use crate::permit::{Permit, is_protected, is_shielded};
+use crate::row::{Hold, ReportedDrift};
 use crate::rules::cascade::cascade_source;
-use crate::rules::cause::automatic_trigger;
-use crate::rules::consent::{may_delete, may_replace};
 use crate::rules::current::is_type_change_due;
 use crate::rules::settle::desired_fingerprint;
 use crate::state::State;
@@ -19,6 +19,17 @@ const FAILED_RECREATE: &str =
 /// Returns why an action on the instance needs approval, or `None` if no action is held.
 pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
     let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let has_ended = || {
+        resource
+            .retry_state
+            .as_ref()
+            .is_some_and(|it| it.is_final())
+    };
+    if row.is_absent() && row.is_current() && state.wanted(id) && resource.unsettled == 0 {
+        let is_held = Permit::to_create(state, row.resource).is_none() && !has_ended();
+        return is_held.then_some(HoldReason::Creation);
+    }
     if !row.is_present() {
         return None;
     }
@@ -28,30 +39,46 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         trigger: automatic_trigger(state, row.resource).map(name),
     };
     if !state.wanted(id) {
-        return (!may_delete(state, id)).then(|| match cascade_source(state, id) {
+        // A tainted object of a Terraform configuration waits for the next plan, and a missing
+        // object waits for its successor.
+        let is_kept = state.has(Feature::Permits)
+            && (!row.is_current()
+                || (row.tainted && state.stack(resource.row.stack).row.is_configuration()));
+        let is_held = !is_kept && Permit::to_delete(state, id).is_none();
+        return is_held.then(|| match cascade_source(state, id) {
+            _ if is_shielded(state, id) => HoldReason::Protected,
             _ if row.tainted => replacement(FAILED_RECREATE.into()),
             Some(source) => HoldReason::Cascade(name(source)),
             None => HoldReason::Deletion,
         });
     }
-    if is_type_change_due(state, row.resource) && !may_replace(state, id) {
+    if state.is_left_alone(id) {
+        return None;
+    }
+    let lacks_permit = || Permit::to_replace(state, id).is_none();
+    if is_type_change_due(state, row.resource) && lacks_permit() {
         return Some(replacement("a change of type".into()));
+    }
+    if row.drift == Some(ReportedDrift::Replaced)
+        && !is_protected(state, row.resource)
+        && lacks_permit()
+    {
+        return Some(replacement("an earlier request".into()));
     }
     Some(match row.consent.hold.as_deref()? {
         Hold::Replacement { reason, .. } => replacement(reason.clone()),
         Hold::MassVanish => HoldReason::MassVanish,
         Hold::RecurringDrift => HoldReason::RecurringDrift,
+        Hold::Missing => HoldReason::Missing,
+        Hold::Update { reason, .. } => HoldReason::Update {
+            reason: reason.clone(),
+        },
     })
 }
 
 impl ApplyContext<'_> {
-    /// Makes a replacement wait for an operator's approval. `fingerprint` identifies the desired
-    /// state for which the provider requested the replacement.
-    pub(crate) fn hold_replacement(&mut self, id: InstanceId, fingerprint: Digest, reason: Text) {
-        let hold = Box::new(Hold::Replacement {
-            fingerprint,
-            reason,
-        });
+    /// Makes an update or a replacement wait for an operator's approval.
+    pub(crate) fn hold_change(&mut self, id: InstanceId, hold: Hold) {
         if self.state.instance(id).row.is_repair_held() {
             // The `hold` field is currently blocking a drift repair, and is about to be
             // overwritten. Clear the recorded drift, so that the repair does not run without
@@ -60,8 +87,14 @@ impl ApplyContext<'_> {
             self.edit_metadata(id, |row| row.drift = None);
             self.track_drift(id, false);
         }
+        self.set_hold(id, hold);
+    }
+
+    pub(crate) fn set_hold(&mut self, id: InstanceId, hold: Hold) {
         self.edit_metadata(id, |row| {
-            row.consent.extras.edit(|extras| extras.hold = Some(hold));
+            row.consent
+                .extras
+                .edit(|extras| extras.hold = Some(Box::new(hold)));
         });
     }
 
@@ -74,7 +107,7 @@ impl ApplyContext<'_> {
         };
         let stack = self.state.resource(owner).row.stack;
         match hold {
-            Hold::Replacement { .. } => {}
+            Hold::Replacement { .. } | Hold::Update { .. } | Hold::Missing => {}
             Hold::MassVanish => self.edit_stack(stack).consent.vanished.clear(),
             Hold::RecurringDrift => {
                 let extras = &mut self.state.resource_mut(owner).row.extras;
@@ -93,25 +126,48 @@ impl ApplyContext<'_> {
     /// Does nothing if the action waits because many objects went missing at once. A routine
     /// submission does not confirm that those objects are really gone.
     pub(crate) fn retry_held(&mut self, id: InstanceId) {
-        if self.is_retryable(id) {
-            self.release_hold(id);
+        if !self.is_retryable(id) {
+            return;
         }
+        if self.state.instance(id).row.consent.hold.as_deref() == Some(&Hold::Missing) {
+            // The update runs again, and finds out whether the object is still missing.
+            self.edit_metadata(id, |row| row.drift = None);
+            self.track_drift(id, false);
+        }
+        self.release_hold(id);
     }
 
     /// Like `retry_held`, but for up to `limit` instances of the stack. Returns the number of
     /// instances processed, and whether more remain.
     pub(crate) fn retry_held_batch(&mut self, stack: StackId, limit: usize) -> (usize, bool) {
         let held = self.state.stack(stack).held.iter().copied();
-        let mut retryable = held.filter(|id| self.is_retryable(*id));
+        let renews = self.state.stack(stack).row.permits.renews_failed;
+        let is_renewed = |state: &State, id: InstanceId| {
+            let reason = hold_reason(state, id).filter(|_| renews);
+            matches!(
+                reason,
+                Some(HoldReason::Creation | HoldReason::Update { .. })
+            )
+        };
+        let mut retryable = held.filter(|id| self.is_retryable(*id) || is_renewed(self.state, *id));
         let batch: Vec<InstanceId> = retryable.by_ref().take(limit).collect();
         let has_more = retryable.next().is_some();
-        batch.iter().for_each(|id| self.release_hold(*id));
+        for id in &batch {
+            if is_renewed(self.state, *id) {
+                self.renew_grant(self.state.instance(*id).row.resource);
+            }
+            self.retry_held(*id);
+        }
         (batch.len(), has_more)
     }
 
     fn is_retryable(&self, id: InstanceId) -> bool {
-        let hold = self.state.instance(id).row.consent.hold.as_deref();
-        hold.is_some_and(|hold| *hold != Hold::MassVanish)
+        let row = &self.state.instance(id).row;
+        row.consent.hold.as_deref().is_some_and(|hold| match hold {
+            Hold::MassVanish => false,
+            Hold::Missing => !self.state.resource(row.resource).settled,
+            _ => true,
+        })
     }
 
     /// Re-evaluates a stack's held actions after its options have changed.
@@ -130,7 +186,7 @@ impl ApplyContext<'_> {
         let Some(current) = resource.current.filter(|_| !self.loading) else {
             return;
         };
-        if let Some(Hold::Replacement { fingerprint, .. }) =
+        if let Some(Hold::Replacement { fingerprint, .. } | Hold::Update { fingerprint, .. }) =
             self.state.instance(current).row.consent.hold.as_deref()
             && resource.unsettled == 0
             && desired_fingerprint(self.state, id) != Some(*fingerprint)
@@ -149,7 +205,7 @@ impl ApplyContext<'_> {
         match reason {
             None => drop(held.remove(&id)),
             Some(reason) => {
-                if held.insert(id) && !self.loading {
+                if held.insert(id) && !self.loading && !self.awaits_plan_items(stack) {
                     self.emit_instance(id, EventKind::ApprovalRequired, reason.message());
                 }
             }

@@ -10,8 +10,10 @@ use crate::command::{ConsentScope, Hook, Hooks, Policy};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{ResourceId, StackId, Text};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, Rejection, WaitReason};
+use crate::permit::{Evidence, Permit};
 use crate::row::{Action, HookRow};
 use crate::rules::Readiness;
 use crate::rules::delete::delete_readiness;
@@ -130,7 +132,9 @@ impl ApplyContext<'_> {
         let row = &self.state.instance(current).row;
         match resource.definition() {
             None => {}
-            Some(_) if !read_only => self.record_revision_cause(id, consent),
+            Some(_) if !read_only => self.grant_for_revision(id, consent, self.pending_grant(id)),
+            // A plan has already read the resource, and lists an update if the result has changed.
+            Some(_) if consent == ConsentScope::Plan && self.state.has(Feature::Permits) => return,
             // The user did not edit this read-only resource, so any new values must come from an
             // external change. Attribute them to drift, not to the user's submission.
             Some(desired) if desired == row.definition && row.fingerprint.is_some() => {
@@ -213,7 +217,7 @@ impl ApplyContext<'_> {
         if hook == Hook::PostDelete
             && let Some(current) = self.state.resource(id).current
         {
-            self.forget(current);
+            self.forget(Permit::to_forget(self.state, current, Evidence::Deleted));
         }
         Outcome::Accepted
     }

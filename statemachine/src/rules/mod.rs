@@ -2,9 +2,7 @@
 //! current state and not on the command that produced that state.
 
 pub(crate) mod cascade;
-pub(crate) mod cause;
 pub(crate) mod chain;
-pub(crate) mod consent;
 pub(crate) mod create_update;
 pub(crate) mod current;
 pub(crate) mod delete;
@@ -12,8 +10,11 @@ pub(crate) mod drift;
 pub(crate) mod evaluate;
 pub(crate) mod failure;
 pub(crate) mod fallback;
+pub(crate) mod grant;
 pub(crate) mod hold;
 pub(crate) mod hook;
+pub(crate) mod legacy;
+pub(crate) mod missing;
 pub(crate) mod moved;
 pub(crate) mod names;
 pub(crate) mod notify;

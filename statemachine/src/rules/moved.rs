@@ -4,6 +4,8 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
 use crate::message::Message;
+use crate::permit::{Evidence, Permit, allows};
+use crate::row::ActionSet;
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -15,7 +17,11 @@ impl ApplyContext<'_> {
             return false;
         };
         if let Some(planned) = self.state.resource(to).current {
-            self.forget(planned);
+            self.forget(Permit::to_forget(
+                self.state,
+                planned,
+                Evidence::NeverCreated,
+            ));
         }
         self.clear_retry_state(RetrySubject::Resource(to));
         // Move all instances, including an old instance whose replacement is still in progress. The
@@ -28,7 +34,11 @@ impl ApplyContext<'_> {
         let replacing = extras.edit(|extras| extras.replacing.take());
         let extras = &mut self.state.resource_mut(to).row.extras;
         extras.edit(|extras| extras.replacing = replacing);
-        self.move_automatic_changes(from, to);
+        if self.infers_consent() {
+            self.move_automatic_changes(from, to);
+        } else if allows(self.state, from, ActionSet::REPLACE_IF_EDITED) {
+            self.record_drift(to);
+        }
         self.touch_resource(from);
         self.touch_resource(to);
         let previous_name = self.state.resource(from).row.name.clone();

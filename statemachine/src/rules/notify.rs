@@ -36,7 +36,7 @@ impl ApplyContext<'_> {
         let failed = resource
             .retry_state
             .as_ref()
-            .is_some_and(|retry_state| retry_state.failed);
+            .is_some_and(|retry_state| retry_state.failed && !retry_state.is_final());
         // Retry a failed dependent without waiting for its backoff, because the change to its
         // dependency may have fixed the cause.
         if failed && !self.loading && self.state.has(Feature::RetryAfterFailure) {

@@ -87,7 +87,7 @@ pub(crate) fn phase_of(state: &State, id: ResourceId) -> Option<Phase> {
         // changing. Their final values may make the replacement unnecessary.
         let is_held = |id| {
             (resource.unsettled == 0 || !state.wanted(id))
-                && hold_reason(state, id).is_some_and(|reason| reason.is_destructive())
+                && hold_reason(state, id).is_some_and(|reason| reason.is_blocking())
         };
         if resource.current.is_some_and(is_held)
             || (current.row.is_unknown() && (current.row.on_hold || !current.row.traits.can_probe))

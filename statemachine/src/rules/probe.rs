@@ -5,6 +5,7 @@
 use crate::digest::{Digest, fingerprint_with};
 use crate::id::InstanceId;
 use crate::outcome::WaitReason;
+use crate::permit::Permit;
 use crate::row::{Action, ObservedState};
 use crate::rules::Readiness;
 use crate::rules::create_update::obsolete_name_holder;
@@ -107,6 +108,7 @@ pub(crate) fn can_repeat_create(state: &State, id: InstanceId) -> bool {
         return false;
     };
     row.traits.honours_keys
+        && Permit::to_create(state, row.resource).is_some()
         && !row.seen_present
         && effect.seen_absent
         && effect.action == Action::Create

@@ -8,8 +8,8 @@ use crate::command::{DriftObservation, DriftPolicy, ObserveItem};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, StackId, Text};
 use crate::level::Feature;
+use crate::permit::{is_protected, is_stateful, must_keep_missing};
 use crate::row::{Hold, RepairStreak, ReportedDrift, VanishCount};
-use crate::rules::consent::is_stateful;
 use crate::rules::drift::drift_policy;
 use crate::state::State;
 
@@ -92,6 +92,13 @@ impl ApplyContext<'_> {
         }
     }
 
+    /// Returns whether repairing `drift` would recreate a protected object, which needs approval.
+    pub(crate) fn is_recreation_protected(&self, id: InstanceId, drift: ReportedDrift) -> bool {
+        drift == ReportedDrift::Vanished
+            && must_keep_missing(self.state, id)
+            && is_protected(self.state, self.state.instance(id).row.resource)
+    }
+
     fn mass_vanish_threshold(&self, stack: StackId) -> u64 {
         MIN_MASS_VANISH.max(self.state.stack(stack).desired / MASS_VANISH_DIVISOR)
     }
@@ -110,6 +117,9 @@ impl ApplyContext<'_> {
         let (owner, hold) = (row.resource, row.consent.hold.as_deref());
         if row.is_repair_held() && row.drift == Some(drift) {
             return hold.cloned();
+        }
+        if self.is_recreation_protected(id, drift) {
+            return Some(Hold::Missing);
         }
         let (stack, provider) = stack_and_provider(self.state, id);
         let threshold = self.mass_vanish_threshold(stack);

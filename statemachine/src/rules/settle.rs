@@ -4,6 +4,7 @@
 use crate::context::ApplyContext;
 use crate::digest::{Digest, fingerprint_with};
 use crate::id::{InstanceId, ResourceId, RetrySubject};
+use crate::level::Feature;
 use crate::row::ObservedState;
 use crate::state::State;
 
@@ -38,7 +39,11 @@ impl ApplyContext<'_> {
         }
         self.set_requires(current, dependencies);
         self.set_cascade_replace(current, false);
-        self.finish_automatic_changes(id, self.index);
+        if self.state.has(Feature::Permits) {
+            self.finish_grant(id, self.index);
+        } else {
+            self.finish_automatic_changes(id, self.index);
+        }
         self.clear_retry_state(RetrySubject::Resource(id));
         let resource = self.state.resource_mut(id);
         resource.settled = true;
@@ -96,10 +101,11 @@ fn matches_desired_state(state: &State, id: ResourceId) -> bool {
     };
     let row = &state.instance(current).row;
     resource.unsettled == 0
-        && row.observed == ObservedState::Present { healthy: true }
-        && row.in_flight().is_none()
+        && row.is_present()
         && state.wanted(current)
-        && has_desired_fingerprint(state, current)
+        && ((row.observed == ObservedState::Present { healthy: true }
+            && has_desired_fingerprint(state, current))
+            || state.is_left_alone(current))
 }
 
 /// Returns whether the instance is up to date with both its resource's definition and the values

@@ -27,7 +27,7 @@ impl ApplyContext<'_> {
             let unwanted = !self.state.wanted(instance);
             self.count_unwanted(instance, unwanted);
             self.update_deletion_step(instance);
-            self.update_admission(instance);
+            self.inherit_cascade_grant(instance);
             self.update_held(instance);
             self.update_instance_slot(instance);
         }

@@ -34,7 +34,9 @@ impl State {
                 let done = after.as_ref().is_some_and(|after| name <= &**after);
                 (!done).then_some(None)
             }
-            PendingStep::ResetFailures | PendingStep::Import(_) => None,
+            PendingStep::ResetFailures | PendingStep::Import(_) | PendingStep::Review { .. } => {
+                None
+            }
         })
     }
 
@@ -45,9 +47,7 @@ impl State {
     ) -> impl Iterator<Item = (RequestId, &'s Stage)> {
         stack.row.queue.iter().filter_map(|step| match step {
             PendingStep::ApplyStage { stage, .. } => Some((*stage, self.stages.get(stage)?)),
-            PendingStep::RemoveAll { .. } | PendingStep::ResetFailures | PendingStep::Import(_) => {
-                None
-            }
+            _ => None,
         })
     }
 
@@ -90,7 +90,9 @@ impl State {
         let (mut before, mut after) = (DeclaredCounts::default(), DeclaredCounts::default());
         for step in stack.row.queue.iter().rev() {
             match step {
-                PendingStep::ResetFailures | PendingStep::Import(_) => {}
+                PendingStep::ResetFailures
+                | PendingStep::Import(_)
+                | PendingStep::Review { .. } => {}
                 // This step removes all resources, so only the changes queued after it count.
                 PendingStep::RemoveAll { .. } => return after,
                 PendingStep::ApplyStage { stage, .. } => {

@@ -100,7 +100,10 @@ impl InstanceRow {
     /// Returns whether the repair of the instance's drift is suspended until an operator approves.
     pub(crate) fn is_repair_held(&self) -> bool {
         let hold = self.consent.hold.as_deref();
-        matches!(hold, Some(Hold::MassVanish | Hold::RecurringDrift))
+        matches!(
+            hold,
+            Some(Hold::MassVanish | Hold::RecurringDrift | Hold::Missing)
+        )
     }
 
     pub(crate) fn is_unknown(&self) -> bool {
@@ -127,7 +130,8 @@ impl InstanceRow {
     /// Returns whether the instance awaits a replacement that the next plan may cancel. See
     /// [`PlannedActions::replace`](crate::command::PlannedActions::replace).
     pub fn has_planned_replacement(&self) -> bool {
-        self.drift == Some(crate::row::ReportedDrift::Replaced) && self.consent.approved_at != 0
+        self.drift == Some(crate::row::ReportedDrift::Replaced)
+            && (self.consent.approved_at != 0 || self.consent.is_replaced_by_plan)
     }
 
     pub(crate) fn is_absent(&self) -> bool {
@@ -144,6 +148,7 @@ impl InstanceRow {
             && self.in_flight().is_none()
             && !self.delete_begun
             && !self.tainted
+            && (self.is_current() || !self.consent.is_missing)
     }
 
     /// Returns whether restoring the instance requires an explicit action in a plan.
@@ -156,6 +161,7 @@ impl InstanceRow {
         matches!(self.observed, ObservedState::Present { .. })
             && (self.delete_begun || !(self.is_current() || self.is_restorable()))
             && !(is_first_attempt || self.tainted || self.consent.failed_create)
+            && !self.consent.is_missing
             && self.signal_wait.is_none()
     }
 

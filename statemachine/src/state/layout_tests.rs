@@ -15,11 +15,11 @@ use crate::row::{
 #[test]
 #[cfg(target_pointer_width = "64")]
 fn per_resource_types_keep_their_size() {
-    assert_eq!(size_of::<Option<Resource>>(), 200);
+    assert_eq!(size_of::<Option<Resource>>(), 208);
     assert_eq!(size_of::<Option<Instance>>(), 232);
     // During a large update, each resource also has a `StagedRow` until the change is applied.
     // Afterwards, its previous `DesiredRow` is kept for rollback.
-    assert_eq!(size_of::<StagedRow>(), 120);
+    assert_eq!(size_of::<StagedRow>(), 128);
     assert_eq!(size_of::<DesiredRow>(), 104);
 }
 

@@ -218,8 +218,17 @@ impl State {
         let row = &self.instance(id).row;
         row.is_current()
             && !row.delete_begun
-            && !row.tainted
+            && (!row.tainted || self.is_left_alone(id))
             && self.resource(row.resource).definition().is_some()
+    }
+
+    /// Returns whether the stack's last plan, such as a targeted plan, left the instance out. Such
+    /// an instance counts as up to date, whatever work is pending for it.
+    pub(crate) fn is_left_alone(&self, id: InstanceId) -> bool {
+        let stack = self.resource(self.instance(id).row.resource).row.stack;
+        let plan = self.stack(stack).row.consent.plan.as_ref();
+        plan.is_some_and(|plan| plan.skipped.binary_search(&id).is_ok())
+            && self.has(crate::level::Feature::Permits)
     }
 
     /// Returns all instances of a resource, starting with the current instance.

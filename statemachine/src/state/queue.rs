@@ -1,5 +1,6 @@
 //! The in-memory state of staged changes that are waiting to be committed or applied.
 
+use crate::command::PlanItem;
 use crate::id::Text;
 use crate::row::{DesiredRow, StageRow, StagedRow};
 use crate::state::{ChangeComparison, DenseMap};
@@ -88,12 +89,20 @@ impl Stage {
             .expect("the position refers to a remaining item")
     }
 
-    /// Iterates over the remaining items after `position`, in the order in which they are applied.
+    /// Iterates over the remaining items of the change's plan.
+    pub(crate) fn plan_items(&self) -> impl Iterator<Item = &PlanItem> {
+        let items = self.rows.values().flat_map(|remaining| &remaining.items);
+        items.filter_map(|item| item.plan.as_deref())
+    }
+
+    /// Iterates over the remaining resource changes after `position`, in the order in which they
+    /// are applied.
     pub(crate) fn after(&self, position: Option<u32>) -> impl Iterator<Item = (u32, &StagedRow)> {
         let row = position.and_then(|position| self.rows.range(..=position).next_back());
         let from = row.map_or(0, |(first, _)| *first);
         let rows = self.rows.range(from..);
-        rows.flat_map(move |(_, remaining)| remaining.after(position))
+        let items = rows.flat_map(move |(_, remaining)| remaining.after(position));
+        items.filter(|(_, item)| item.plan.is_none())
     }
 
     pub(crate) fn is_empty(&self) -> bool {
@@ -110,7 +119,7 @@ impl Stage {
             return;
         }
         let from = first + done;
-        for (position, item) in (from..).zip(&items) {
+        for (position, item) in (from..).zip(&items).filter(|(_, item)| item.plan.is_none()) {
             if item.desired.as_ref().is_some_and(DesiredRow::is_protected) {
                 self.protected.insert(item.name.clone());
             }
@@ -130,9 +139,11 @@ impl Stage {
         remaining.from += 1;
         self.row.done = remaining.from;
         let finished_row = remaining.items.is_empty().then(|| row.remove_entry().0);
-        self.names.remove(&item.name);
-        self.sets -= u64::from(item.desired.is_some());
-        self.protected.remove(&item.name);
+        if item.plan.is_none() {
+            self.names.remove(&item.name);
+            self.sets -= u64::from(item.desired.is_some());
+            self.protected.remove(&item.name);
+        }
         Some((item, finished_row))
     }
 }
@@ -152,6 +163,7 @@ mod tests {
             let items = names.iter().map(|name| StagedRow {
                 name: (*name).into(),
                 desired: None,
+                plan: None,
             });
             if done < first + names.len() as u32 {
                 stage.add(first, items.collect());

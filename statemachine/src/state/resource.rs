@@ -106,6 +106,11 @@ pub(crate) struct RetryState {
 }
 
 impl RetryState {
+    /// Returns whether the action has ended until a user asks for it again.
+    pub(crate) fn is_final(&self) -> bool {
+        self.class == ErrorClass::Final
+    }
+
     pub(crate) fn from_row(row: &RetryRow) -> RetryState {
         RetryState {
             attempts: row.attempts,

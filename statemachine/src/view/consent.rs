@@ -1,15 +1,43 @@
 //! Queries about stateful objects and about actions that are waiting for an operator's approval.
 
 use crate::StateMachine;
-use crate::id::{InstanceId, StackId};
+use crate::id::{InstanceId, ResourceId, StackId};
+use crate::level::Feature;
 use crate::outcome::HoldReason;
-use crate::rules::consent::is_stateful;
+use crate::permit::{allows, is_stateful, live_grant};
+use crate::row::{ActionSet, GrantSource};
 use crate::rules::hold::hold_reason;
 
 impl StateMachine {
     /// Returns whether the instance exists and needs consent to be deleted or replaced.
     pub fn is_stateful(&self, id: InstanceId) -> bool {
         self.state.instances.contains_key(&id) && is_stateful(&self.state, id)
+    }
+
+    /// Returns whether a plan or an operator has explicitly permitted replacing the instance.
+    pub fn is_replacement_approved(&self, id: InstanceId) -> bool {
+        let row = &self.state.instance(id).row;
+        if !self.state.has(Feature::Permits) {
+            let stack = self.state.resource(row.resource).row.stack;
+            return row.consent.approved_at > self.state.stack(stack).row.consent.converged_at;
+        }
+        live_grant(&self.state, row.resource).is_some_and(|grant| {
+            grant.source() != GrantSource::Submission && grant.allows(ActionSet::REPLACE)
+        })
+    }
+
+    /// Returns whether a replacement of the resource's object may be permitted only if a user's
+    /// edit requires it by itself, because drift is pending too.
+    pub fn has_edit_and_drift(&self, id: ResourceId) -> bool {
+        let Some(resource) = self.state.resources.get(&id) else {
+            return false;
+        };
+        let consent = &self.state.stack(resource.row.stack).row.consent;
+        if self.state.has(Feature::Permits) {
+            allows(&self.state, id, ActionSet::REPLACE_IF_EDITED)
+        } else {
+            consent.drifted_at > consent.converged_at
+        }
     }
 
     /// Returns why an action on the instance needs approval, or `None` if no action is held.

@@ -3,6 +3,7 @@
 use crate::StateMachine;
 use crate::digest::Digest;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId, Text, Token};
+use crate::permit::{Permit, may_modify};
 use crate::row::{Action, EngineRow, ObservedState};
 use crate::rules::chain::is_outdated_follower;
 use crate::rules::settle::dependency_instances;
@@ -59,6 +60,9 @@ pub struct AssignmentView {
     /// Set if the desired state has changed or the stack is blocked. If the action has not started
     /// yet, the engine must decline it.
     pub revoked: bool,
+    /// Set for an update that has no permit to change its object. The engine calls the provider
+    /// only if the provider plans no change.
+    pub verify_only: bool,
     /// Set if a user has asked to cancel running actions.
     pub cancel: bool,
     /// Set if the resource's desired state has changed since this action was assigned. The engine
@@ -168,7 +172,12 @@ impl StateMachine {
             chunk: flight.chunk,
             physical_id: row.physical_id.clone(),
             observed: row.observed,
-            revoked: superseded || blocker.is_some() || is_outdated_follower(state, id),
+            revoked: superseded
+                || blocker.is_some()
+                || is_outdated_follower(state, id)
+                || (flight.action == Action::Create
+                    && Permit::to_create(state, row.resource).is_none()),
+            verify_only: flight.action == Action::Update && !may_modify(state, row.resource),
             cancel: row.traits.cancellable && stack.row.cancelling,
             // The engine may abort a superseded action, so never report a delete as superseded. A
             // started deletion cannot be undone, and aborting would only cause a probe and a second

@@ -8,6 +8,7 @@ use anneal_statemachine::{
         Definition, Difference, MAX_PLANNED_ACTIONS, PlannedActions, ReplacementPolicy, StepActions,
     },
     id::{InstanceId, StackId},
+    level::Feature,
 };
 use anneal_store::replica::Replica;
 
@@ -96,7 +97,7 @@ pub(super) fn planned_actions(
         let blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
         actions.order = order::steps(blocks);
     }
-    check_size(&actions)?;
+    check_size(&actions, has_permits(replica))?;
     Ok(actions)
 }
 
@@ -155,13 +156,18 @@ fn ends_instance(planned: &PlannedInstance) -> bool {
     ) || planned.drift == Some(RecordedDrift::Vanished)
 }
 
-fn check_size(actions: &PlannedActions) -> Result<(), SubmitError> {
+/// Returns whether the cluster applies plans as permits, in as many log entries as necessary.
+pub(super) fn has_permits(replica: &Replica) -> bool {
+    replica.read(|state| state.feature_level()) >= Feature::Permits.since()
+}
+
+fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitError> {
     let ordered = actions.order.iter().map(|step| match &step.actions {
         StepActions::DeleteFirst(ids) | StepActions::DeleteLast(ids) => ids.len(),
         StepActions::Apply(names) => names.len(),
     });
     let waits = actions.order.iter().map(|step| step.after.len());
-    let excess = if actions.count() > MAX_PLANNED_ACTIONS {
+    let excess = if !is_staged && actions.count() > MAX_PLANNED_ACTIONS {
         format!(
             "the plan replaces, repairs or stops managing more than {MAX_PLANNED_ACTIONS} objects"
         )

@@ -175,6 +175,11 @@ fn normalized(difference: &Difference) -> (Difference, BTreeSet<(String, BTreeSe
     let mut difference = difference.clone();
     let steps = match &mut difference.consent {
         Consent::Actions(actions) => std::mem::take(&mut actions.order),
+        Consent::Permits(plan) => Vec::from_iter(
+            plan.configuration
+                .iter_mut()
+                .flat_map(|it| it.order.drain(..)),
+        ),
         _ => Vec::new(),
     };
     let label = |step: &PlannedStep| format!("{:?}", step.actions);

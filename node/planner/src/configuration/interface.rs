@@ -190,6 +190,8 @@ pub struct StoredInstance {
     pub is_deposed: bool,
     /// Whether the create failed partway, or an operator marked the object for replacement.
     pub is_tainted: bool,
+    /// Whether an operator has cleared a taint that the provider's private data still records.
+    pub is_untainted: bool,
     /// Whether an earlier revision has removed the resource or is replacing the object.
     pub awaits_deletion: bool,
     /// Whether a delete call was sent, but its outcome is unknown. The object may already be gone,

@@ -15,6 +15,7 @@ mod host;
 mod incremental;
 mod interface;
 mod order;
+mod permits;
 mod prepare;
 mod stacks;
 mod stored;

@@ -4,7 +4,7 @@ use std::time::SystemTime;
 
 use anneal_proto::v1;
 use anneal_statemachine::{
-    command::{Consent, Difference, DriftPolicy, OnFailure, StackOptions},
+    command::{Consent, Difference, DriftPolicy, OnFailure, PlannedActions, StackOptions},
     level::Feature,
     outcome::Rejection,
 };
@@ -22,6 +22,7 @@ use super::{
     stacks::isolation,
     stored,
 };
+use super::{actions::has_permits, permits::to_plan};
 use crate::{
     preview::{DriftMonitor, check_removals},
     submit::{
@@ -240,14 +241,19 @@ impl ConfigurationSources<'_> {
                 }
             }
         };
-        difference.consent = Consent::Actions(Box::default());
+        let mut actions = PlannedActions::default();
         if let Some((current, stack)) = base {
             check_removals(replica, current, &difference)?;
             check_deletions_are_planned(replica, stack, &plan.instances, &difference)?;
-            let mut actions = planned_actions(replica, stack, plan, &difference)?;
+            actions = planned_actions(replica, stack, plan, &difference)?;
             actions.host = plan.new_host.as_deref().map(Into::into);
-            difference.consent = Consent::Actions(Box::new(actions));
         }
+        difference.consent = if has_permits(replica) {
+            let stored = base.map_or(&[][..], |(_, stack)| &stack.instances);
+            Consent::Permits(Box::new(to_plan(&plan.instances, stored, actions)))
+        } else {
+            Consent::Actions(Box::new(actions))
+        };
         Ok(difference)
     }
 }

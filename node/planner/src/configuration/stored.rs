@@ -143,6 +143,7 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
                 || resource.current.is_none_or(|it| it.id != view.id)
                 || row.delete_begun
                 || row.drift == Some(ReportedDrift::Replaced),
+            is_untainted: row.marked_healthy,
             is_deletion_unknown: row.delete_begun && row.observed == ObservedState::Unknown,
             is_settled: !is_deposed && resource.phase == Some(Phase::Settled),
             drift: match row.drift {

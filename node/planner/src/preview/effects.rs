@@ -5,7 +5,7 @@
 
 use anneal_statemachine::{
     StateMachine,
-    command::{Approval, Definition, DeletionPolicy, DriftObservation, ObserveItem},
+    command::{Approval, Definition, DeletionPolicy, DriftObservation, ObserveItem, PlanItem},
     id::{InstanceId, Text},
     view::InstanceView,
 };
@@ -16,6 +16,9 @@ use super::{planned_change::PlannedChange, planner::Planner};
 /// when its plan is applied.
 #[derive(Debug, Default)]
 pub(crate) struct PlanEffects {
+    /// The permits and directives of the plan. Below feature level 3, the lists of instances in the
+    /// other fields are committed instead.
+    pub(crate) items: Vec<PlanItem>,
     /// The actions that the user approves by applying the plan: deleting or replacing stateful
     /// instances, and repairing drift. Resources removed from the template are not listed, because
     /// the removal already authorizes their deletion.
@@ -59,9 +62,10 @@ impl Planner<'_> {
         let mut effects = PlanEffects::default();
         let mut planned = std::mem::take(&mut self.planned);
         for (name, (change, _)) in &mut planned {
-            if change.instance.is_some() || change.action != "unchanged" {
+            if change.instance.is_some() || change.action != "unchanged" || change.may_be_deleted {
                 self.add_approvals(name, change, &mut effects);
                 self.add_observation(change, &mut effects);
+                effects.items.extend(self.plan_item(name, change));
             }
         }
         self.planned = planned;

@@ -17,6 +17,7 @@ mod imported;
 mod leftover;
 mod observe;
 mod pending;
+mod permits;
 mod planned_change;
 mod planned_values;
 mod planner;

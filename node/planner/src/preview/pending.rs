@@ -39,7 +39,7 @@ pub(super) struct LiveState<'a> {
 impl Planner<'_> {
     /// Returns the instance's drift, if any. Uses the observation from this plan's refresh if there
     /// is one, and otherwise the drift recorded in `row`.
-    fn drift(&self, id: InstanceId, row: &InstanceRow) -> Option<ReportedDrift> {
+    pub(super) fn drift(&self, id: InstanceId, row: &InstanceRow) -> Option<ReportedDrift> {
         match self.live.as_ref()?.observations.item(id) {
             Some(item) => drift_of(&item.observation),
             None => row.drift.filter(|drift| !drift.is_mark()),

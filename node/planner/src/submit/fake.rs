@@ -133,6 +133,7 @@ impl StackReader for FakeStore {
             id: StackId(1),
             revision: Revision(self.revision),
             settled_revision: Revision(self.settled),
+            undo_target: Revision(self.settled),
             options: self.options.clone(),
             head: self.head,
             parameters: self.parameters,

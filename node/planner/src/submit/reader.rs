@@ -30,6 +30,8 @@ pub struct CurrentStack {
     pub revision: Revision,
     /// The last revision at which the stack converged. This is the default target of a rollback.
     pub settled_revision: Revision,
+    /// The revision that preceded the unfinished change, if that is newer than `settled_revision`.
+    pub undo_target: Revision,
     /// The stack's options.
     pub options: StackOptions,
     /// Digest of the head blob, which holds the template without its resources.

@@ -278,6 +278,7 @@ pub(crate) fn current_stack(id: StackId, row: &StackRow) -> CurrentStack {
         id,
         revision: row.revision,
         settled_revision: row.settled_revision,
+        undo_target: row.undo_target(),
         options: row.options.clone(),
         head: row.head,
         parameters: row.parameters,

@@ -78,7 +78,7 @@ impl Compiler {
 }
 
 /// Returns the revision that a rollback actually restores. `to` is the requested revision, and
-/// defaults to the last revision that converged.
+/// defaults to the last revision that converged. If none has, only the last change is undone.
 ///
 /// After a user's revision, the cluster may create further revisions to expand groups or nested
 /// templates. The rollback then restores the last of those revisions.
@@ -91,7 +91,10 @@ pub(crate) fn rollback_target(
     current: &CurrentStack,
     to: Option<Revision>,
 ) -> Result<Revision, SubmitError> {
-    let mut to = to.unwrap_or(current.settled_revision);
+    let mut to = to.unwrap_or(match current.settled_revision {
+        Revision(0) => current.undo_target,
+        settled => settled,
+    });
     if to > current.revision {
         return Err(Rejection::RevisionNotFound(to).into());
     }

@@ -3,7 +3,7 @@
 
 use std::{iter::Peekable, vec};
 
-use anneal_statemachine::command::{Blob, Difference, SetResource, item_cost};
+use anneal_statemachine::command::{Blob, Consent, Difference, PlanItem, SetResource, item_cost};
 use anneal_statemachine::id::Text;
 use anneal_store::replica::COMMAND_BYTES;
 
@@ -30,6 +30,7 @@ pub const MAX_IMPORT_STATE_BYTES: usize = MAX_UNSPLITTABLE_BYTES;
 pub(crate) struct Part {
     pub(crate) set: Vec<SetResource>,
     pub(crate) remove: Vec<Text>,
+    pub(crate) plan: Vec<PlanItem>,
 }
 
 /// A stack change split into log entries.
@@ -89,7 +90,7 @@ pub(crate) fn is_large(difference: &Difference) -> bool {
     let names = difference.set.len() + difference.remove.len();
     // The limit applies to resources and dependency edges together. Count the edges only if the
     // resources alone are within the limit.
-    names > MAX_ITEMS || {
+    names.max(difference.consent.plan_items().len()) > MAX_ITEMS || {
         let set: usize = difference.set.iter().map(item_count).sum();
         set + difference.remove.len() > MAX_ITEMS
     }
@@ -111,14 +112,18 @@ pub(crate) fn split(mut difference: Difference) -> Result<SplitDifference, TooLa
     check(&difference)?;
     if size(&difference) <= MAX_ENTRY_BYTES && !is_large(&difference) {
         return Ok(SplitDifference {
-            parts: Parts::new(Vec::new(), Vec::new()),
+            parts: Parts::new(Vec::new(), Vec::new(), Vec::new()),
             rest: difference,
         });
     }
     let set = std::mem::take(&mut difference.set);
     let remove = std::mem::take(&mut difference.remove);
+    let plan = match &mut difference.consent {
+        Consent::Permits(plan) => std::mem::take(&mut plan.items),
+        _ => Vec::new(),
+    };
     Ok(SplitDifference {
-        parts: Parts::new(set, remove),
+        parts: Parts::new(set, remove, plan),
         rest: difference,
     })
 }
@@ -129,13 +134,15 @@ pub(crate) fn split(mut difference: Difference) -> Result<SplitDifference, TooLa
 pub(crate) struct Parts {
     set: Peekable<vec::IntoIter<SetResource>>,
     remove: Peekable<vec::IntoIter<Text>>,
+    plan: Peekable<vec::IntoIter<PlanItem>>,
 }
 
 impl Parts {
-    fn new(set: Vec<SetResource>, remove: Vec<Text>) -> Self {
+    fn new(set: Vec<SetResource>, remove: Vec<Text>, plan: Vec<PlanItem>) -> Self {
         Self {
             set: set.into_iter().peekable(),
             remove: remove.into_iter().peekable(),
+            plan: plan.into_iter().peekable(),
         }
     }
 }
@@ -155,6 +162,14 @@ impl Iterator for Parts {
                 .next_if(|name| usage.try_add(removal_size(name)))
             {
                 part.remove.push(name);
+            }
+        }
+        if self.set.peek().is_none() && self.remove.peek().is_none() {
+            while let Some(item) = self
+                .plan
+                .next_if(|it| usage.try_add(removal_size(&it.name)))
+            {
+                part.plan.push(item);
             }
         }
         (usage.items > 0).then_some(part)

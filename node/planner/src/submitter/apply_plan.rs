@@ -1,10 +1,15 @@
 //! Applies a plan: commits the change, the approvals for its destructive actions, and the drift
 //! that was found during planning.
 
+use std::collections::HashSet;
+
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
-    command::{Approval, CommandKind, Consent, Difference, MAX_APPROVALS_PER_ENTRY, ObserveItem},
+    command::{
+        Approval, CommandKind, Consent, Difference, DriftObservation, MAX_APPROVALS_PER_ENTRY,
+        ObserveItem, Plan,
+    },
     id::{InstanceId, RequestId, StackId},
     level::Feature,
 };
@@ -29,6 +34,11 @@ impl Submitter {
         limits_consent: bool,
     ) -> Result<SubmitOutcome, SubmitError> {
         let level = self.replica.read(StateMachine::feature_level);
+        if limits_consent && level >= Feature::Permits.since() {
+            return self
+                .propose_permits(context, (kind, difference), effects)
+                .await;
+        }
         let (mut approval, mut listed) = (Approval::default(), Approval::default());
         if limits_consent && level >= Feature::ConsentRequired.since() {
             approval = effects.approval;
@@ -56,6 +66,41 @@ impl Submitter {
                 code: anneal_template::ProblemCode::PreviewIncomplete.to_string(),
                 ..Default::default()
             }),
+        }
+        Ok(outcome)
+    }
+
+    /// Commits a change together with its plan, which takes effect as a whole or not at all.
+    async fn propose_permits(
+        &self,
+        context: &ChangeContext,
+        (kind, mut difference): (ChangeKind, Difference),
+        effects: PlanEffects,
+    ) -> Result<SubmitOutcome, SubmitError> {
+        let items = effects.items;
+        let directed: HashSet<_> = items
+            .iter()
+            .filter_map(|it| Some(it.directive?.0))
+            .collect();
+        let observed = effects
+            .observed_before
+            .into_iter()
+            .chain(effects.observed_after);
+        let (in_sync, reported): (Vec<_>, Vec<_>) = observed
+            .filter(|it| {
+                it.observation == DriftObservation::InSync || !directed.contains(&it.instance)
+            })
+            .partition(|it| it.observation == DriftObservation::InSync);
+        let configuration = None;
+        difference.consent = Consent::Permits(Box::new(Plan {
+            items,
+            configuration,
+        }));
+        self.commit_observations(&in_sync).await?;
+        let outcome = self.propose(context, kind, difference).await?;
+        // The plan does not repair this drift. If recording fails, the next drift check finds it.
+        if let Err(error) = self.commit_observations(&reported).await {
+            anneal_telemetry::warn!("drift that a plan found was not recorded: {error}");
         }
         Ok(outcome)
     }

@@ -1,5 +1,5 @@
-//! Implements `on_failure: rollback`, which returns a failed stack to the last revision that
-//! converged.
+//! Implements `on_failure: rollback`, which returns a stack to the revision before its failed
+//! change.
 //!
 //! The proposal names the failed revision. The state machine can thus reject a duplicate, or a
 //! rollback that is no longer needed.
@@ -40,7 +40,7 @@ impl Submitter {
         // caused the failure, and setting a policy must never lead to deleting objects.
         let compliance = self.check_not_frozen(stack).await;
         compliance.map_err(|error| error.to_string())?;
-        let (failed, to) = (now.revision, now.settled_revision);
+        let (failed, to) = (now.revision, now.undo_target);
         let change_context = ChangeContext {
             request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
             namespace,

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{
-    command::{Change, Difference},
+    command::{Change, Consent, Difference, Directive, PlanItem},
     id::{RequestId, Revision, StackId},
     outcome::Rejection,
 };
@@ -133,9 +133,7 @@ impl Submitter {
         (stack, mut base): (StackId, Revision),
         difference: Difference,
     ) -> Result<SubmitOutcome, SubmitError> {
-        let actions = difference.consent.actions();
-        if actions.is_some_and(|it| !it.forget.is_empty() || !it.vanished.is_empty())
-            || actions.is_some_and(|it| it.host.is_some())
+        if does_more_than_delete(&difference.consent)
             || difference.parameters.is_some()
             || self.replica.read(|state| state.protected(stack)) > 0
         {
@@ -189,6 +187,24 @@ impl Submitter {
             Ok(prepared)
         })
         .await
+    }
+}
+
+fn does_more_than_delete(consent: &Consent) -> bool {
+    let forgets = |item: &PlanItem| {
+        matches!(
+            item.directive,
+            Some((_, Directive::Forget | Directive::Recreate))
+        )
+    };
+    match consent {
+        Consent::Permits(plan) => {
+            plan.items.iter().any(forgets) || plan.configuration.iter().any(|it| it.host.is_some())
+        }
+        Consent::Actions(it) => {
+            !it.forget.is_empty() || !it.vanished.is_empty() || it.host.is_some()
+        }
+        _ => false,
     }
 }
 

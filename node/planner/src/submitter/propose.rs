@@ -79,6 +79,7 @@ impl Submitter {
             stack,
             set: content.set,
             remove: content.remove,
+            plan: content.plan,
         });
         let kind = match self.stage_parts(parts).await? {
             0 => CommandKind::ChangeStack(change),

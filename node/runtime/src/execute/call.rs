@@ -11,8 +11,8 @@ use std::task::{Context, Poll, Waker};
 
 use anneal_provider::{
     Applied, ApplyRequest, BootTime, CallContext, Failure, FailureClass, FailureEffect,
-    IgnoredPaths, ImportRequest, LookUpRequest, Observed, PlanRequest, PlannedAction, Provider,
-    ReadRequest,
+    IgnoredPaths, ImportRequest, LookUpRequest, Observed, PlanRequest, PlannedAction, PropertyPath,
+    Provider, ReadRequest,
 };
 use futures_util::FutureExt;
 
@@ -41,6 +41,8 @@ pub(crate) enum ProviderOperation<'a> {
 pub(crate) enum ProviderResponse {
     /// The response to any request that is not a read.
     Applied(Result<Applied, Failure>),
+    /// A `ReplaceOnly` request would have updated these properties in place, and was not sent.
+    WouldUpdate(Vec<PropertyPath>),
     /// An existing object was imported.
     Imported(Applied),
     /// The response to `ProviderOperation::Probe` or `ProviderOperation::ReadExternal`.
@@ -115,7 +117,7 @@ async fn call_catching_panics(
                 ProviderResponse::Applied(provider.apply(ctx, request).await)
             }
             ProviderOperation::ReplaceOnly(request) => {
-                ProviderResponse::Applied(apply_without_update(provider, ctx, request).await)
+                apply_without_update(provider, ctx, request).await
             }
             ProviderOperation::Probe(request) => {
                 ProviderResponse::Observed(provider.look(ctx, request).await)
@@ -148,7 +150,7 @@ async fn apply_without_update(
     provider: &dyn Provider,
     ctx: &CallContext,
     request: ApplyRequest<'_>,
-) -> Result<Applied, Failure> {
+) -> ProviderResponse {
     let ApplyRequest::Update {
         type_name,
         prior,
@@ -156,7 +158,7 @@ async fn apply_without_update(
         ..
     } = request
     else {
-        return provider.apply(ctx, request).await;
+        return ProviderResponse::Applied(provider.apply(ctx, request).await);
     };
     let plan = provider.plan(PlanRequest {
         type_name,
@@ -165,17 +167,16 @@ async fn apply_without_update(
         unknown: &[],
         config: &ctx.config,
     });
-    let planned = plan.await.map_err(|failure| Failure {
-        verdict: FailureEffect::NothingDone,
-        ..failure
-    })?;
-    match planned.action {
-        PlannedAction::Replace { because } => Ok(Applied::NeedsReplace { because }),
-        PlannedAction::Nothing => provider.apply(ctx, request).await,
-        _ => Err(Failure::refused(
-            anneal_statemachine::message::stored::restricted_update(),
-        )),
-    }
+    ProviderResponse::Applied(match plan.await.map(|planned| planned.action) {
+        Err(failure) => Err(Failure {
+            verdict: FailureEffect::NothingDone,
+            ..failure
+        }),
+        Ok(PlannedAction::Replace { because }) => Ok(Applied::NeedsReplace { because }),
+        Ok(PlannedAction::Nothing) => provider.apply(ctx, request).await,
+        Ok(PlannedAction::Update { changed }) => return ProviderResponse::WouldUpdate(changed),
+        Ok(PlannedAction::Create) => return ProviderResponse::WouldUpdate(Vec::new()),
+    })
 }
 
 /// Waits until the call must stop, and returns the reason.
@@ -295,9 +296,7 @@ mod tests {
         };
         match call(&FakeProvider, ctx, ProviderOperation::Apply(request)).await {
             ProviderResponse::Applied(response) => response,
-            ProviderResponse::Imported(_) | ProviderResponse::Observed(_) => {
-                panic!("unexpected response to a create")
-            }
+            _ => panic!("unexpected response to a create"),
         }
     }
 

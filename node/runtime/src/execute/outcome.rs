@@ -6,7 +6,8 @@
 use std::collections::BTreeSet;
 
 use anneal_provider::{
-    Applied, Failure, FailureClass, FailureEffect, ObjectState, Observed, TypeSchema, flow_wait,
+    Applied, Failure, FailureClass, FailureEffect, ObjectState, Observed, PropertyPath, TypeSchema,
+    flow_wait,
 };
 use anneal_resource::{
     secrets::{Secrets, contains_secret, masked},
@@ -200,6 +201,21 @@ pub(super) fn needs_replacement(because: &str) -> ActionResult {
     }
 }
 
+/// Returns the result for an update of `changed` that was not sent, either because the resource
+/// forbids updates (`is_restricted`) or because the update has no permit.
+pub(super) fn update_refused(is_restricted: bool, changed: &[PropertyPath]) -> ActionResult {
+    if is_restricted {
+        return permanent_failure(anneal_statemachine::message::stored::restricted_update());
+    }
+    let paths: Vec<String> = changed.iter().map(ToString::to_string).collect();
+    let reason = if paths.is_empty() {
+        "the object".into()
+    } else {
+        paths.join(", ").into()
+    };
+    ActionResult::NeedsPermit { reason }
+}
+
 /// Returns a permanent failure that had no side effects, such as an invalid definition.
 pub(super) fn permanent_failure(message: String) -> ActionResult {
     failure_before_effect(ErrorClass::Permanent, message)
@@ -231,15 +247,15 @@ fn redact_failure(failure: Failure, secrets: &Secrets) -> Failure {
 }
 
 fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> ActionResult {
-    let retry_after_ms = failure
-        .retry_after
+    let is_final = failure.is_final();
+    let retry_after_ms = (failure.retry_after.filter(|_| !is_final))
         .map(|wait| u64::try_from(wait.as_millis()).unwrap_or(u64::MAX));
     let is_pending = failure.is_pending();
     let (before_effect, left) = match failure.verdict {
         // An unknown outcome is normally reported as `Indeterminate`, but that variant cannot carry
         // the provider's retry delay. Report `Failed` instead, and clear `before_effect` to
         // indicate that the object may have changed.
-        FailureEffect::Unknown if retry_after_ms.is_some() => (false, None),
+        FailureEffect::Unknown if retry_after_ms.is_some() || is_final => (false, None),
         FailureEffect::Unknown | FailureEffect::CannotTell => {
             return indeterminate(failure.message, None);
         }
@@ -251,6 +267,7 @@ fn from_failure(schema: &TypeSchema, secrets: &Secrets, failure: Failure) -> Act
     };
     ActionResult::Failed(Failed {
         class: match failure.class {
+            _ if is_final => ErrorClass::Final,
             _ if is_pending => ErrorClass::Pending,
             FailureClass::Transient | FailureClass::Aborted => ErrorClass::Transient,
             FailureClass::Quota => ErrorClass::Quota,

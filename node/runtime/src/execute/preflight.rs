@@ -110,6 +110,8 @@ pub(crate) struct ActionSnapshot {
     /// Whether the instance's create failed or was interrupted, so that its object may be
     /// incomplete.
     pub(crate) tainted: bool,
+    /// Whether an operator has marked the object as healthy since its last action.
+    pub(crate) is_untainted: bool,
     /// For a probe after an interrupted create, whether the engine may have reached that create.
     /// Set only if the create was queued behind its dependencies in a chunk, and its inputs were
     /// not recorded.
@@ -263,9 +265,10 @@ pub(crate) fn check_and_snapshot(
         is_intact: row.fingerprint.is_some()
             && row.observed == ObservedState::Present { healthy: true }
             && row.signal_wait.is_none(),
-        is_approved: row.consent.approved_at > stack.row.consent.converged_at,
+        is_approved: machine.is_replacement_approved(instance),
         traits: row.traits,
         tainted: row.tainted,
+        is_untainted: row.marked_healthy,
         lost_predecessors: predecessors_of_lost_create(machine, row),
         sources: references.iter().map(source).collect(),
         // A recorded `effect.host` is always this engine's host, because the probe is assigned only

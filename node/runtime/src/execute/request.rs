@@ -130,7 +130,10 @@ impl ProviderRequest {
                 reason.to_string(),
             )));
         };
-        let before = PriorState::for_action(rows, &snapshot)?;
+        let mut before = PriorState::for_action(rows, &snapshot)?;
+        if snapshot.is_untainted {
+            before.private = provider.untaint(before.private);
+        }
         let signals = signals::read(rows, &snapshot)?;
         let nested_id = nested::id(&env.cluster_id, rows, &definition, &snapshot)?;
         let mut request = Self {
@@ -368,7 +371,7 @@ impl ProviderRequest {
                             time_is_over: awaits.timed_out,
                         }),
                 };
-                match self.snapshot.no_update {
+                match self.snapshot.no_update || self.snapshot.assignment.verify_only {
                     true => ProviderOperation::ReplaceOnly(update),
                     false => ProviderOperation::Apply(update),
                 }
@@ -505,6 +508,9 @@ impl ProviderRequest {
         let schema = self.registry.schema(&self.definition.type_name);
         let schema = schema.expect("a type with a provider has a schema");
         match response {
+            ProviderResponse::WouldUpdate(changed) => {
+                outcome::update_refused(self.snapshot.no_update, &changed)
+            }
             ProviderResponse::Imported(applied) => {
                 import::result(schema, &self.snapshot, self.used, applied)
             }

@@ -220,6 +220,10 @@ fn insert_all(target: &mut Json, values: &LateValues) {
 
 #[async_trait]
 impl Provider for LateProvider {
+    fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
+        self.inner.untaint(private)
+    }
+
     fn schemas(&self) -> &[TypeSchema] {
         self.inner.schemas()
     }

@@ -3,12 +3,13 @@
 use anneal_proto::log::v1::{self as proto, change_stack};
 use anneal_statemachine::{
     command::{
-        Blob, Change, ChangeStack, CommitStaged, Definition, Difference, SetResource, StagePart,
+        Blob, Change, ChangeStack, CommitStaged, Consent, Definition, Difference, SetResource,
+        StagePart,
     },
     id::{Revision, StackId},
 };
 
-use super::{DecodeError, consent, operation, parts, required};
+use super::{DecodeError, consent, operation, parts, permit, required};
 
 pub(super) fn change_stack(change: &ChangeStack) -> proto::ChangeStack {
     use change_stack::Change as To;
@@ -126,6 +127,7 @@ pub(super) fn stage_part(part: &StagePart) -> proto::StagePart {
         set: part.set.iter().map(set_resource).collect(),
         remove: parts::texts(&part.remove),
         stack: part.stack.map_or(0, |stack| stack.0),
+        plan: part.plan.iter().map(permit::item).collect(),
     }
 }
 
@@ -140,6 +142,7 @@ pub(super) fn read_stage_part(part: proto::StagePart) -> Result<StagePart, Decod
             .map(read_set_resource)
             .collect::<Result<_, _>>()?,
         remove: parts::read_texts(part.remove),
+        plan: permit::read_items(part.plan)?,
     })
 }
 
@@ -178,6 +181,10 @@ fn from_difference(difference: &Difference) -> proto::Difference {
         approval,
         replace,
         actions: difference.consent.actions().map(consent::actions),
+        plan: match &difference.consent {
+            Consent::Permits(plan) => Some(permit::plan(plan)),
+            _ => None,
+        },
     }
 }
 
@@ -199,12 +206,15 @@ fn read_difference(difference: Option<proto::Difference>) -> Result<Difference, 
         imports: parts::read_imports(difference.imports),
         action: operation::read_action(difference.action)?,
         automatic: difference.goes_on,
-        consent: consent::read_consent(
-            difference.consent,
-            difference.approval,
-            difference.replace,
-            difference.actions,
-        )?,
+        consent: match difference.plan {
+            Some(plan) => Consent::Permits(Box::new(permit::read_plan(plan)?)),
+            None => consent::read_consent(
+                difference.consent,
+                difference.approval,
+                difference.replace,
+                difference.actions,
+            )?,
+        },
     })
 }
 

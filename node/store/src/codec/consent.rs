@@ -18,6 +18,7 @@ pub(super) fn scope(scope: ConsentScope) -> i32 {
         ConsentScope::Plan => proto::ConsentScope::Plan,
         ConsentScope::Removals => proto::ConsentScope::Removals,
         ConsentScope::Withheld => proto::ConsentScope::Withheld,
+        ConsentScope::Rollback => proto::ConsentScope::Rollback,
     };
     scope.into()
 }
@@ -28,6 +29,7 @@ pub(super) fn read_scope(value: i32) -> Result<ConsentScope, DecodeError> {
         proto::ConsentScope::Plan => ConsentScope::Plan,
         proto::ConsentScope::Removals => ConsentScope::Removals,
         proto::ConsentScope::Withheld => ConsentScope::Withheld,
+        proto::ConsentScope::Rollback => ConsentScope::Rollback,
     })
 }
 
@@ -60,6 +62,7 @@ pub(super) fn read_consent(
         },
         ConsentScope::Removals => Consent::Removals,
         ConsentScope::Withheld => Consent::Withheld,
+        ConsentScope::Rollback => Consent::Rollback,
     })
 }
 
@@ -78,7 +81,7 @@ pub(super) fn actions(actions: &PlannedActions) -> proto::PlannedActions {
     }
 }
 
-fn step(step: &PlannedStep) -> proto::PlannedStep {
+pub(super) fn step(step: &PlannedStep) -> proto::PlannedStep {
     let (kind, instances, resources) = match &step.actions {
         StepActions::DeleteFirst(ids) => (proto::StepKind::DeleteFirst, &ids[..], &[][..]),
         StepActions::Apply(names) => (proto::StepKind::Apply, &[][..], &names[..]),
@@ -92,7 +95,7 @@ fn step(step: &PlannedStep) -> proto::PlannedStep {
     }
 }
 
-fn read_steps(steps: Vec<proto::PlannedStep>) -> Result<Vec<PlannedStep>, DecodeError> {
+pub(super) fn read_steps(steps: Vec<proto::PlannedStep>) -> Result<Vec<PlannedStep>, DecodeError> {
     let read = |step: proto::PlannedStep| {
         let instances = read_instance_ids(step.instances).into();
         let actions = match parts::read_enum(step.kind, "plan step kind")? {
@@ -184,6 +187,14 @@ pub(super) fn hold(hold: &Hold) -> instance_row::Hold {
         }),
         Hold::MassVanish => instance_row::Hold::MassVanish(proto::Nothing {}),
         Hold::RecurringDrift => instance_row::Hold::RecurringDrift(proto::Nothing {}),
+        Hold::Missing => instance_row::Hold::Missing(proto::Nothing {}),
+        Hold::Update {
+            fingerprint,
+            reason,
+        } => instance_row::Hold::HeldUpdate(proto::HeldReplacement {
+            fingerprint: parts::digest(fingerprint),
+            reason: parts::text(reason),
+        }),
     }
 }
 
@@ -195,6 +206,11 @@ pub(super) fn read_hold(hold: instance_row::Hold) -> Result<Box<Hold>, DecodeErr
         },
         instance_row::Hold::MassVanish(_) => Hold::MassVanish,
         instance_row::Hold::RecurringDrift(_) => Hold::RecurringDrift,
+        instance_row::Hold::Missing(_) => Hold::Missing,
+        instance_row::Hold::HeldUpdate(held) => Hold::Update {
+            fingerprint: parts::read_digest(&held.fingerprint)?,
+            reason: held.reason.into(),
+        },
     }))
 }
 

@@ -54,6 +54,9 @@ pub(super) fn instance(row: &InstanceRow) -> proto::InstanceRow {
         deletion_admitted: row.consent.deletion_admitted,
         outputs_changed: row.consent.outputs_changed.map(consent::cause),
         failed_create: row.consent.failed_create,
+        is_imported: row.consent.is_imported,
+        is_missing: row.consent.is_missing,
+        is_replaced_by_plan: row.consent.is_replaced_by_plan,
         hold: row.consent.hold.as_deref().map(consent::hold),
     }
 }
@@ -106,6 +109,9 @@ pub(super) fn read_instance(row: proto::InstanceRow) -> Result<InstanceRow, Deco
                 approved_at: row.approved_at,
                 deletion_admitted: row.deletion_admitted,
                 failed_create: row.failed_create,
+                is_imported: row.is_imported,
+                is_missing: row.is_missing,
+                is_replaced_by_plan: row.is_replaced_by_plan,
                 hold: row.hold.map(consent::read_hold).transpose()?,
             }),
         },

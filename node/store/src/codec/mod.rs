@@ -13,6 +13,7 @@ pub mod key;
 mod operation;
 mod parts;
 pub mod peer;
+mod permit;
 pub mod raft;
 mod record;
 mod report;

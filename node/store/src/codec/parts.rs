@@ -350,6 +350,7 @@ pub(super) fn error_class(class: ErrorClass) -> i32 {
         ErrorClass::Permanent => proto::ErrorClass::Permanent,
         ErrorClass::Conflict => proto::ErrorClass::Conflict,
         ErrorClass::Pending => proto::ErrorClass::Pending,
+        ErrorClass::Final => proto::ErrorClass::Final,
     };
     class.into()
 }
@@ -367,6 +368,7 @@ pub(super) fn read_error_class(value: i32) -> Result<ErrorClass, DecodeError> {
             proto::ErrorClass::Permanent => ErrorClass::Permanent,
             proto::ErrorClass::Conflict => ErrorClass::Conflict,
             proto::ErrorClass::Pending => ErrorClass::Pending,
+            proto::ErrorClass::Final => ErrorClass::Final,
         },
     )
 }

@@ -101,6 +101,7 @@ fn result(result: &ActionResult) -> report::Result {
         ActionResult::NeedsReplace {
             reason: because, ..
         } => Result::NeedsReplace(parts::text(because)),
+        ActionResult::NeedsPermit { reason } => Result::NeedsPermit(parts::text(reason)),
         ActionResult::Declined { reason } => Result::Declined(parts::text(reason)),
         ActionResult::Failed(failure) => Result::Failed(proto::Failure {
             class: parts::error_class(failure.class),
@@ -154,6 +155,9 @@ fn read_result(
             is_requested,
             may_share_name,
             cascade: along.into_iter().map(InstanceId).collect(),
+        },
+        From::NeedsPermit(reason) => ActionResult::NeedsPermit {
+            reason: reason.into(),
         },
         From::Declined(reason) => ActionResult::Declined {
             reason: reason.into(),

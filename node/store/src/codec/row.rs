@@ -17,7 +17,7 @@ use prost::Message;
 
 use super::stack::{read_stack, stack};
 use super::{
-    DecodeError, access, consent, decode_strict, instance, operation, parts, record,
+    DecodeError, access, consent, decode_strict, instance, operation, parts, permit, record,
     request_outcome, required, signal,
 };
 
@@ -153,6 +153,7 @@ fn desired(row: &DesiredRow) -> proto::DesiredRow {
         policy: row.policy.as_deref().map(parts::policy),
         traits: Some(parts::traits(&row.traits)),
         revision: row.revision.0,
+        had_no_object: row.had_no_object,
     }
 }
 
@@ -166,6 +167,7 @@ fn read_desired(row: proto::DesiredRow) -> Result<DesiredRow, DecodeError> {
             depends_on: parts::read_texts(row.depends_on),
             parameters_used: parts::read_texts(row.parameters_used),
             policy: boxed_policy(row.policy)?,
+            had_no_object: row.had_no_object,
         }),
     })
 }
@@ -181,6 +183,7 @@ fn resource(row: &ResourceRow) -> proto::ResourceRow {
         predecessor: row.predecessor.as_deref().map(predecessor),
         import: row.import.as_deref().map(parts::existing),
         hooks: row.hooks.as_deref().map(signal::hook_row),
+        grant: row.grant.map(permit::grant),
         cause: row.cause.map(consent::cause),
         repairs: row.repairs.as_deref().map(consent::streak),
         automatic_started_at: row.automatic.started_at,
@@ -209,6 +212,7 @@ fn read_predecessor(row: proto::Predecessor) -> Result<Predecessor, DecodeError>
 
 fn read_resource(row: proto::ResourceRow) -> Result<ResourceRow, DecodeError> {
     Ok(ResourceRow {
+        grant: row.grant.map(permit::read_grant).transpose()?,
         cause: row.cause.map(consent::read_cause).transpose()?,
         stack: StackId(row.stack),
         name: row.name.into(),
@@ -405,6 +409,7 @@ fn staged(items: &[StagedRow]) -> proto::StagedRow {
     proto::StagedRow {
         name: first.name,
         desired: first.desired,
+        plan: first.plan,
         later: items.collect(),
     }
 }
@@ -413,6 +418,7 @@ fn staged_item(item: &StagedRow) -> proto::StagedItem {
     proto::StagedItem {
         name: parts::text(&item.name),
         desired: item.desired.as_ref().map(desired),
+        plan: item.plan.as_deref().map(permit::item),
     }
 }
 
@@ -420,6 +426,7 @@ fn read_staged(row: proto::StagedRow) -> Result<Box<[StagedRow]>, DecodeError> {
     let first = proto::StagedItem {
         name: row.name,
         desired: row.desired,
+        plan: row.plan,
     };
     let items = std::iter::once(first).chain(row.later);
     items.map(read_staged_item).collect()
@@ -429,6 +436,7 @@ fn read_staged_item(item: proto::StagedItem) -> Result<StagedRow, DecodeError> {
     Ok(StagedRow {
         name: item.name.into(),
         desired: item.desired.map(read_desired).transpose()?,
+        plan: item.plan.map(permit::read_item).transpose()?.map(Box::new),
     })
 }
 

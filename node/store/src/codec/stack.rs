@@ -8,7 +8,7 @@ use anneal_statemachine::{
     },
 };
 
-use super::{DecodeError, consent, operation, parts, required};
+use super::{DecodeError, consent, operation, parts, permit, required};
 
 pub(super) fn stack(row: &StackRow) -> proto::StackRow {
     use proto::stack_row::Deadline as To;
@@ -59,6 +59,7 @@ pub(super) fn stack(row: &StackRow) -> proto::StackRow {
             .collect(),
         last_action: row.last_action.as_ref().map(operation::last_action),
         abandoning: row.abandoning,
+        permits: permit::stack_permits(row.permits),
         converged_at: row.consent.converged_at,
         planned_at: row.consent.planned_at,
         drifted_at: row.consent.drifted_at,
@@ -132,6 +133,7 @@ pub(super) fn read_stack(row: proto::StackRow) -> Result<StackRow, DecodeError> 
             .map(operation::read_last_action)
             .transpose()?,
         abandoning: row.abandoning,
+        permits: permit::read_stack_permits(row.permits),
         consent: StackConsent {
             converged_at: row.converged_at,
             planned_at: row.planned_at,
@@ -167,6 +169,13 @@ fn pending(pending: &PendingStep) -> proto::Pending {
             revision: revision.0,
             after: parts::optional_text(after),
         }),
+        PendingStep::Review {
+            revoke_before,
+            after,
+        } => Step::Review(proto::ReviewResources {
+            revoke_before: *revoke_before,
+            after: parts::optional_text(after),
+        }),
         PendingStep::ResetFailures => Step::Forgive(proto::Nothing {}),
         PendingStep::Import(items) => Step::Import(proto::ImportObjects {
             items: parts::imports(items),
@@ -190,6 +199,10 @@ fn read_pending(pending: proto::Pending) -> Result<PendingStep, DecodeError> {
             Step::Clear(clear) => PendingStep::RemoveAll {
                 revision: Revision(clear.revision),
                 after: parts::read_optional_text(clear.after),
+            },
+            Step::Review(review) => PendingStep::Review {
+                revoke_before: review.revoke_before,
+                after: parts::read_optional_text(review.after),
             },
             Step::Forgive(proto::Nothing {}) => PendingStep::ResetFailures,
             Step::Import(import) => PendingStep::Import(parts::read_imports(import.items)),

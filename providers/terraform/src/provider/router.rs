@@ -70,6 +70,10 @@ impl Router {
 
 #[async_trait]
 impl Provider for Router {
+    fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
+        crate::stored::untaint(private)
+    }
+
     fn schemas(&self) -> &[TypeSchema] {
         self.plugins.schemas()
     }

@@ -47,7 +47,8 @@ impl Resource<'_> {
         };
         match (before, &error) {
             (None, Some(error)) if object.state.is_null() => {
-                return Err(provider_failure(self.provider(), error));
+                // The missing state does not prove that the cloud created no object.
+                return Err(provider_failure(self.provider(), error).without_retry());
             }
             // The create succeeded but returned an inconsistent state. After an ordinary failure,
             // the engine would delete the object and retry. Report an unknown outcome instead, so
@@ -72,7 +73,7 @@ impl Resource<'_> {
         }
         object.guard = before.map(|_| self.replace_guard(&planned.config, UPDATE_FAILED));
         let left = self.to_object(&object).map_err(after_effect)?;
-        Err(Failure::left_behind(class, left, message))
+        Err(Failure::left_behind(class, left, message).without_retry())
     }
 
     /// Succeeds only if the provider confirms that the object is gone.
@@ -82,7 +83,7 @@ impl Resource<'_> {
     ) -> Result<(), Failure> {
         if let Some(error) = error_summary(&response.diagnostics) {
             let message = format!("{}: {error}", self.provider());
-            return Err(Failure::unknown_outcome(classify_error(&error), message));
+            return Err(Failure::unknown_outcome(classify_error(&error), message).without_retry());
         }
         let state = self.read_wire(response.new_state.as_ref());
         if state.map_err(after_effect)?.is_null() {

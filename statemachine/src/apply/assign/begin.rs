@@ -9,6 +9,7 @@ use crate::digest::Digest;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, Text, Token};
 use crate::message::Message;
+use crate::permit::{Create, Delete, Permit, Update};
 use crate::row::{Action, AssignmentRow, EffectRow, InstanceRow, ObservedState, Sparse};
 use crate::rules::cascade::cascade_source;
 use crate::rules::delete::deletes_before_create;
@@ -16,15 +17,23 @@ use crate::rules::probe::compute_target_fingerprint;
 use crate::rules::settle::{dependency_instances, desired_fingerprint};
 use crate::state::displacement::name_claimant;
 
+pub(super) enum ApplyPermit {
+    Create(Permit<Create>),
+    Update(Permit<Update>),
+}
+
 impl ApplyContext<'_> {
     pub(super) fn begin_apply(
         &mut self,
         item: &AssignItem,
-        id: ResourceId,
-        action: Action,
+        permit: &ApplyPermit,
         chunk_position: Option<(u32, u32)>,
         inputs_known: bool,
     ) -> InstanceId {
+        let (id, action) = match permit {
+            ApplyPermit::Create(permit) => (permit.action().0, Action::Create),
+            ApplyPermit::Update(permit) => (permit.action().0, Action::Update),
+        };
         let definition = self
             .state
             .resource(id)
@@ -78,7 +87,7 @@ impl ApplyContext<'_> {
     }
 
     /// Adds a current instance whose object has not been created yet.
-    fn add_planned(&mut self, resource: ResourceId, definition: Digest) -> InstanceId {
+    pub(crate) fn add_planned(&mut self, resource: ResourceId, definition: Digest) -> InstanceId {
         let id = self.next_instance();
         let row = InstanceRow {
             resource,
@@ -131,9 +140,11 @@ impl ApplyContext<'_> {
     pub(super) fn begin_delete(
         &mut self,
         item: &AssignItem,
-        id: InstanceId,
+        permit: &Permit<Delete>,
         chunk_position: Option<(u32, u32)>,
     ) {
+        let Delete(id) = *permit.action();
+        self.grant_successor(id);
         let row = &self.state.instance(id).row;
         let definition = row.definition;
         let first_delete = !row.delete_begun;

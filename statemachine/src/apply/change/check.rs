@@ -76,7 +76,7 @@ impl ApplyContext<'_> {
         self.check_new_imports(Some(id), difference)?;
         self.check_planned_actions(&difference.consent)?;
         let mut compared = self.compare_difference(Some(id), difference);
-        if difference.consent.actions().is_some() {
+        if difference.consent.is_configuration() {
             compared.protection_violation = None;
         }
         let declared = self.check_compared(compared, cause)?;

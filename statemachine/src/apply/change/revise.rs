@@ -1,10 +1,11 @@
 //! Creates revisions: updates the stack-level state and applies the resource changes.
 
 use crate::apply::change::RevisionCause;
-use crate::command::{Difference, StackAction};
+use crate::command::{Consent, Difference, StackAction};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{RequestId, Revision, StackId, Text};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::row::{PendingStep, RevisionRow, RowKey, RowValue, StackRow};
 use crate::state::stack::UndoRecord;
@@ -34,7 +35,7 @@ impl ApplyContext<'_> {
         cause: RevisionCause,
         declared: DeclaredCounts,
     ) -> Revision {
-        self.require_consent(id);
+        self.begin_change(id, difference, cause != RevisionCause::Declared);
         self.state.stack_mut(id).declared = declared;
         let row = &self.state.stack(id).row;
         let revision = row.revision.next();
@@ -69,10 +70,13 @@ impl ApplyContext<'_> {
             if has_changed {
                 self.wake_cascades(id);
             }
+            if has_changed && self.state.has(Feature::Permits) && !self.state.stack(id).converged {
+                self.review_resources(id, 0);
+            }
             self.wake_held(id);
         }
         self.cancel_order(id);
-        self.apply_plan_consent(id, &difference.consent);
+        self.accept_consent(id, &difference.consent);
         self.clear_failures(id);
         if difference.is_user_submission() {
             self.arm_all_hooks(id, difference.consent.scope());
@@ -98,6 +102,15 @@ impl ApplyContext<'_> {
             self.set_event_action(None);
         }
         revision
+    }
+
+    /// Applies the part of `consent` that does not depend on the change's definitions.
+    pub(crate) fn accept_consent(&mut self, id: StackId, consent: &Consent) {
+        match consent {
+            Consent::Permits(plan) => self.begin_plan(id, plan),
+            _ if self.state.has(Feature::Permits) => {}
+            _ => self.apply_plan_consent(id, consent),
+        }
     }
 
     /// Stores the record needed to undo `revision`.
@@ -167,6 +180,7 @@ impl ApplyContext<'_> {
         for name in &difference.remove {
             self.set_desired(id, name, None, revision, consent);
         }
+        self.apply_plan(id, &difference.consent);
     }
 
     /// Queues the resource changes behind earlier changes that are not fully applied yet.
@@ -177,9 +191,12 @@ impl ApplyContext<'_> {
         revision: Revision,
         difference: &Difference,
     ) {
-        if !difference.set.is_empty() || !difference.remove.is_empty() {
-            self.stage_items(request, &difference.set, &difference.remove);
+        let plan = difference.consent.plan_items();
+        if !difference.set.is_empty() || !difference.remove.is_empty() || !plan.is_empty() {
+            self.stage_items(request, &difference.set, &difference.remove, plan);
             self.commit_stage(id, request, revision, difference.consent.scope());
+        } else {
+            self.apply_plan(id, &difference.consent);
         }
     }
 }

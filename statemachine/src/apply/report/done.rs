@@ -7,6 +7,7 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, RetrySubject, Token};
 use crate::level::Feature;
 use crate::message::Message;
+use crate::permit::{Evidence, Permit};
 use crate::row::{Action, AssignmentRow, AttributeRow, ObservedState, Output, RowKey, RowValue};
 use crate::rules::failure::FailedAttempt;
 use crate::state::physical_ids::display_id;
@@ -68,6 +69,9 @@ impl ApplyContext<'_> {
         let extras = &mut self.state.instance_mut(id).row.consent.extras;
         extras.edit(|extras| extras.failed_create |= is_failed_create);
         self.record_present(id, done);
+        if is_failed_create {
+            self.use_create_permit(self.state.instance(id).row.resource, assignment.token.0);
+        }
         self.set_requires(id, assignment.requires_after.clone());
         self.track_drift(id, false);
         if let Some(signal_wait) = signal_wait {
@@ -92,7 +96,9 @@ impl ApplyContext<'_> {
             }
             // An imported object may differ from the resource's definition, so an update follows
             // the import. The resource's change is not finished until that update has run.
-            if !is_import {
+            if !is_import && self.state.has(Feature::Permits) {
+                self.finish_grant(owner, assignment.token.0 - 1);
+            } else if !is_import {
                 self.finish_action(id, assignment.token.0);
             }
             self.clear_retry_state(RetrySubject::Resource(owner));
@@ -153,6 +159,30 @@ impl ApplyContext<'_> {
         let Some(holder) = self.holder_of_reported(id, physical_id, &done.values) else {
             return false;
         };
+        let (row, held) = (
+            &self.state.instance(id).row,
+            &self.state.instance(holder).row,
+        );
+        if held.consent.is_missing && held.resource == row.resource && row.is_current() {
+            // The new object has the id of the object that seemed to be missing. After a failed
+            // create, this may be the original, which must not be cleaned up.
+            if !row.tainted {
+                self.forget(Permit::to_forget(
+                    self.state,
+                    holder,
+                    Evidence::TrackedElsewhere,
+                ));
+                return false;
+            }
+            self.replace_physical_id(id, None);
+            self.forget(Permit::to_forget(
+                self.state,
+                id,
+                Evidence::TrackedElsewhere,
+            ));
+            self.reinstate(holder);
+            return true;
+        }
         if self.state.instance(id).row.traits.id_is_name && !self.is_importing(id) {
             return self.handle_name_conflict(id, token, holder);
         }
@@ -165,7 +195,11 @@ impl ApplyContext<'_> {
         };
         self.emit_instance(id, EventKind::Forgotten, message.clone());
         self.replace_physical_id(id, None);
-        self.forget(id);
+        self.forget(Permit::to_forget(
+            self.state,
+            id,
+            Evidence::TrackedElsewhere,
+        ));
         if wanted {
             self.on_name_conflict(owner, Some(holder), message);
         }
@@ -184,7 +218,11 @@ impl ApplyContext<'_> {
         if row.in_flight().is_none() && row.last_change < token.0 {
             let message = Message::NameTakenOver { instance: id.0 };
             self.emit_instance(holder, EventKind::Gone, message);
-            self.forget(holder);
+            self.forget(Permit::to_forget(
+                self.state,
+                holder,
+                Evidence::TrackedElsewhere,
+            ));
             return false;
         }
         let message = Message::NameDisputed { instance: holder.0 };
@@ -218,6 +256,7 @@ impl ApplyContext<'_> {
         if done.physical_id.is_some() {
             self.replace_physical_id(id, done.physical_id);
         }
+        let is_imported = self.is_importing(id) && self.state.has(Feature::Permits);
         if self.is_importing(id) {
             let owner = self.state.instance(id).row.resource;
             self.end_import(owner);
@@ -231,6 +270,10 @@ impl ApplyContext<'_> {
             row.observed = ObservedState::Present { healthy };
             row.seen_present = true;
             row.on_hold = false;
+            row.consent.extras.edit(|extras| {
+                extras.is_imported |= is_imported;
+                extras.is_missing = false;
+            });
         });
     }
 

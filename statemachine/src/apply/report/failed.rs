@@ -5,6 +5,7 @@ use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::message::Message;
+use crate::permit::needs_grant;
 use crate::row::{Action, AssignmentRow, ObservedState};
 use crate::rules::failure::FailedAttempt;
 use crate::rules::settle::desired_fingerprint;
@@ -22,9 +23,16 @@ impl ApplyContext<'_> {
         &mut self,
         id: InstanceId,
         assignment: &AssignmentRow,
-        failure: Failure,
+        mut failure: Failure,
     ) {
-        if !failure.before_effect && !failure.partially_applied {
+        failure.class = self.classify(id, assignment, &failure);
+        let is_final = failure.class == ErrorClass::Final;
+        if is_final && assignment.action == Action::Create {
+            self.use_create_permit(self.state.instance(id).row.resource, assignment.token.0);
+        }
+        // After a failed delete that is not retried, the next plan reads the object.
+        let needs_probe = !(is_final && assignment.action == Action::Delete);
+        if !failure.before_effect && !failure.partially_applied && needs_probe {
             return self.on_uncertain_failure(
                 id,
                 assignment,
@@ -50,6 +58,38 @@ impl ApplyContext<'_> {
             self.count_failure(RetrySubject::Instance(id), to_failed_attempt(&failure));
         } else if counts {
             self.count_apply_failure(owner, to_failed_attempt(&failure));
+        }
+    }
+
+    /// Returns the class that decides whether the failed action is retried.
+    ///
+    /// A create that left an object behind is not repeated, unless the type makes repeated creates
+    /// safe. A template retries its other actions even if the provider would end them.
+    fn classify(
+        &self,
+        id: InstanceId,
+        assignment: &AssignmentRow,
+        failure: &Failure,
+    ) -> ErrorClass {
+        let row = &self.state.instance(id).row;
+        let stack = self
+            .state
+            .stack(self.state.resource(row.resource).row.stack);
+        let has_created = failure.partially_applied && !failure.before_effect;
+        match assignment.action {
+            Action::Create
+                if has_created
+                    && needs_grant(self.state, row.resource)
+                    && !row.traits.honours_keys =>
+            {
+                ErrorClass::Final
+            }
+            Action::Update | Action::Delete
+                if failure.class == ErrorClass::Final && !stack.row.is_configuration() =>
+            {
+                ErrorClass::Transient
+            }
+            _ => failure.class,
         }
     }
 

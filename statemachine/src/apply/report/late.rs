@@ -228,6 +228,7 @@ impl ApplyContext<'_> {
             desired: None,
             last_policy: None,
             requires: Box::default(),
+            grant: None,
             cause: None,
             extras: Sparse::default(),
         };

@@ -10,6 +10,7 @@ use crate::event::EventKind;
 use crate::id::{InstanceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
+use crate::permit::{Evidence, Permit, must_keep_missing};
 use crate::row::{Action, AssignmentRow, ObservedState};
 
 impl ApplyContext<'_> {
@@ -31,9 +32,12 @@ impl ApplyContext<'_> {
     fn on_probed_absent(&mut self, id: InstanceId, assignment: &AssignmentRow) {
         let row = &self.state.instance(id).row;
         if row.seen_present {
+            let lost_action = row.effect.as_ref().map(|effect| effect.action);
             self.emit_instance(id, EventKind::Gone, Message::RefreshedGone);
-            self.forget(id);
-            return;
+            if must_keep_missing(self.state, id) {
+                return self.on_missing(id, lost_action);
+            }
+            return self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
         }
         if self.is_absence_certain(id, assignment) {
             self.emit_instance(id, EventKind::Looked, Message::RefreshedAbsent);
@@ -127,6 +131,10 @@ impl ApplyContext<'_> {
         let realm = apply_effect
             .as_ref()
             .map(|effect| self.realm_of(id, effect.definition));
+        let create = apply_effect
+            .as_ref()
+            .filter(|effect| effect.action == Action::Create);
+        let created_at = create.map(|effect| effect.key).filter(|_| done.unhealthy);
         self.edit(id, |row| {
             row.assignment = None;
             row.effect = None;
@@ -143,6 +151,9 @@ impl ApplyContext<'_> {
             }
         });
         self.record_present(id, done);
+        if let Some(assigned_at) = created_at {
+            self.use_create_permit(self.state.instance(id).row.resource, assigned_at);
+        }
         let message = if matches_target {
             Message::RefreshedMatching
         } else {

@@ -40,8 +40,8 @@ impl ProviderRequest {
         !because.iter().any(|path| declared.contains(path))
     }
 
-    /// For a stack with unrepaired drift, returns whether `response` asks for a replacement that
-    /// the user's edit alone would have required. For any other stack, skips the check and returns
+    /// For a resource with unrepaired drift, returns whether `response` asks for a replacement that
+    /// the user's edit alone would have required. For any other resource, skips the check and returns
     /// `false`.
     pub(crate) async fn is_replaced_for_edit(
         &self,
@@ -54,8 +54,7 @@ impl ProviderRequest {
         };
         let applied = replica.read_then(
             |machine| {
-                let consent = &machine.stack(self.snapshot.assignment.stack)?.row.consent;
-                let has_drift = consent.drifted_at > consent.converged_at;
+                let has_drift = machine.has_edit_and_drift(self.snapshot.assignment.resource);
                 has_drift.then_some(self.snapshot.applied_definition)
             },
             |digest, rows| rows.definition(digest?).ok()?,

@@ -1,0 +1,68 @@
+//! Converts a Terraform plan to the [`Plan`] that the state machine applies.
+
+use std::collections::HashMap;
+
+use anneal_statemachine::{
+    command::{ConfigurationSteps, Directive, Plan, PlanItem, PlannedActions},
+    id::InstanceId,
+    row::ActionSet,
+};
+
+use super::{InstanceAction, PlannedInstance, StoredInstance};
+
+/// Permits the actions that `planned` shows, and attaches the explicit `actions` to their instances.
+pub(super) fn to_plan(
+    planned: &[PlannedInstance],
+    stored: &[StoredInstance],
+    actions: PlannedActions,
+) -> Plan {
+    let mut items = Vec::from_iter(planned.iter().filter_map(|instance| {
+        let actions = permitted(instance);
+        (actions != ActionSet::NONE).then(|| PlanItem {
+            name: instance.name.as_str().into(),
+            actions,
+            directive: None,
+        })
+    }));
+    let old_names = stored.iter().map(|it| (it.id, it.name.as_str()));
+    let new_names = (planned.iter()).filter_map(|it| Some((it.instance?, it.name.as_str())));
+    let names: HashMap<u64, &str> = old_names.chain(new_names).collect();
+    // An instance must be restored before another directive can apply to it.
+    let lists: [(&[InstanceId], Directive); 6] = [
+        (&actions.restore, Directive::Restore),
+        (&actions.forget, Directive::Forget),
+        (&actions.vanished, Directive::Recreate),
+        (&actions.update, Directive::Update),
+        (&actions.replace, Directive::Replace),
+        (&actions.taint, Directive::Taint),
+    ];
+    for (ids, directive) in lists {
+        items.extend(ids.iter().filter_map(|id| {
+            Some(PlanItem {
+                name: (*names.get(&id.0)?).into(),
+                actions: ActionSet::NONE,
+                directive: Some((*id, directive)),
+            })
+        }));
+    }
+    let (order, skip, host) = (actions.order, actions.skip, actions.host);
+    let configuration = Some(ConfigurationSteps { order, skip, host });
+    Plan {
+        items,
+        configuration,
+    }
+}
+
+fn permitted(planned: &PlannedInstance) -> ActionSet {
+    // An update completes an import, or a create whose result was lost.
+    let create = ActionSet::CREATE | ActionSet::UPDATE;
+    match planned.action {
+        InstanceAction::Unchanged => {
+            ActionSet::UPDATE.when(planned.import.is_some() || planned.drift.is_some())
+        }
+        InstanceAction::Create => create,
+        InstanceAction::Update => ActionSet::UPDATE,
+        InstanceAction::Replace { .. } => create | ActionSet::REPLACE,
+        InstanceAction::Delete | InstanceAction::Forget => ActionSet::DELETE,
+    }
+}

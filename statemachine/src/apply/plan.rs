@@ -1,0 +1,178 @@
+//! Applies a [`Plan`]: voids the stack's unused permits, and records those that the plan lists.
+
+use crate::command::{Consent, ConsentScope, Directive, Plan, PlanItem};
+use crate::context::ApplyContext;
+use crate::event::EventKind;
+use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::message::Message;
+use crate::outcome::Rejection;
+use crate::permit::{Evidence, Permit, live_grant};
+use crate::row::{ActionSet, Grant, GrantSource, ObservedState, PendingStep};
+use crate::rules::hold::hold_reason;
+use std::ops::Bound::{Excluded, Unbounded};
+
+impl ApplyContext<'_> {
+    /// Rejects a plan that forgets, taints or restores an instance that has a running action or an
+    /// unknown state. Applying only the rest of the plan could lose the request.
+    pub(crate) fn check_plan_items<'p>(
+        &self,
+        items: impl Iterator<Item = &'p PlanItem>,
+    ) -> Result<(), Rejection> {
+        use Directive::{Forget, Restore, Taint};
+        let directives = items.filter_map(|item| item.directive);
+        let urgent = directives.filter(|(_, kind)| matches!(kind, Forget | Taint | Restore));
+        self.check_idle(urgent.map(|(id, _)| id))
+    }
+
+    /// Applies the part of a plan that concerns the whole stack.
+    pub(crate) fn begin_plan(&mut self, stack: StackId, plan: &Plan) {
+        self.edit_stack(stack).consent.planned_at = self.index;
+        if let Some(steps) = &plan.configuration {
+            if let Some(host) = &steps.host {
+                self.move_to_host(stack, host);
+            }
+            self.set_plan(stack, &steps.order, &steps.skip);
+            self.cancel_planned_replacements(stack);
+        }
+        self.wake_cascades(stack);
+    }
+
+    /// Applies the items of a plan that fits in one log entry, after its definitions.
+    pub(crate) fn apply_plan(&mut self, stack: StackId, consent: &Consent) {
+        let Consent::Permits(plan) = consent else {
+            return;
+        };
+        for item in &plan.items {
+            self.apply_plan_item(stack, item);
+        }
+        // The grants of a converged stack have already expired.
+        if !self.state.stack(stack).converged {
+            self.review_resources(stack, self.index);
+        }
+    }
+
+    pub(crate) fn apply_plan_item(&mut self, stack: StackId, item: &PlanItem) {
+        let Some(id) = self.state.stack(stack).names.get(&item.name).copied() else {
+            return;
+        };
+        let planned_at = self.state.stack(stack).row.consent.planned_at;
+        let is_same_plan =
+            |grant: &Grant| grant.source() == GrantSource::Plan && grant.index() >= planned_at;
+        let earlier = live_grant(self.state, id).filter(is_same_plan);
+        let actions = earlier.map_or(ActionSet::NONE, Grant::actions) | item.actions;
+        self.set_grant(id, Some(Grant::new(GrantSource::Plan, actions, self.index)));
+        if let Some((instance, directive)) = item.directive
+            && self.belongs_to(instance, stack)
+            && self.state.instance(instance).row.is_present()
+        {
+            self.apply_directive(instance, directive);
+        }
+    }
+
+    fn apply_directive(&mut self, id: InstanceId, directive: Directive) {
+        let is_wanted = self.state.wanted_unless_cascaded(id);
+        match directive {
+            Directive::Forget => {
+                self.retain_instance(Permit::to_forget(self.state, id, Evidence::Requested));
+            }
+            Directive::Restore => drop(self.cancel_deletion(id)),
+            Directive::Recreate => {
+                self.track_drift(id, false);
+                self.release_hold(id);
+                self.emit_instance(id, EventKind::Gone, Message::Gone);
+                self.recreate(id);
+            }
+            Directive::Update | Directive::Heal if is_wanted => {
+                self.release_hold(id);
+                let is_marked = self
+                    .state
+                    .instance(id)
+                    .row
+                    .drift
+                    .is_some_and(|it| it.is_mark());
+                self.track_drift(id, is_marked);
+                self.edit(id, |row| {
+                    row.drift = row.drift.filter(|_| is_marked);
+                    row.fingerprint = None;
+                    if directive == Directive::Heal {
+                        row.observed = ObservedState::Present { healthy: false };
+                    }
+                });
+            }
+            Directive::Replace | Directive::Taint if is_wanted => {
+                self.schedule_replacement(id);
+                self.edit_metadata(id, |row| {
+                    row.consent.extras.edit(|extras| {
+                        extras.approved_at = 0;
+                        extras.is_replaced_by_plan = directive == Directive::Replace;
+                    });
+                });
+            }
+            Directive::Update | Directive::Heal | Directive::Replace | Directive::Taint => {}
+        }
+    }
+
+    /// Voids the stack's grants from before log index `revoke_before`, and re-evaluates its pending
+    /// work. Continues in later log entries if the stack is large.
+    pub(crate) fn review_resources(&mut self, stack: StackId, revoke_before: u64) {
+        let mut after = None;
+        let must_queue = !self.state.stack(stack).row.queue.is_empty();
+        let mut budget = self.items_per_entry();
+        if must_queue || !self.review_batch(stack, revoke_before, &mut after, &mut budget) {
+            self.edit_stack(stack).queue.push(PendingStep::Review {
+                revoke_before,
+                after,
+            });
+            self.state.queues.insert(stack);
+        }
+    }
+
+    /// Reviews up to `budget` resources whose names follow `after`, and advances `after`. Returns
+    /// `true` if no resources remain.
+    pub(crate) fn review_batch(
+        &mut self,
+        stack: StackId,
+        revoke_before: u64,
+        after: &mut Option<Text>,
+        budget: &mut usize,
+    ) -> bool {
+        let from = after.as_ref().map_or(Unbounded, Excluded);
+        let mut names = self.state.stack(stack).names.iter_from(from);
+        let batch: Vec<ResourceId> = names.by_ref().take(*budget).map(|(_, id)| *id).collect();
+        let is_done = names.next().is_none();
+        drop(names);
+        *budget -= batch.len();
+        if let Some(last) = batch.last() {
+            *after = Some(self.state.resource(*last).row.name.clone());
+        }
+        for id in batch {
+            if live_grant(self.state, id).is_some_and(|grant| grant.index() < revoke_before) {
+                self.set_grant(id, None);
+            }
+            let resource = self.state.resource(id);
+            if !resource.settled || resource.has_deposed() {
+                self.enqueue(id);
+            }
+        }
+        is_done
+    }
+
+    /// Returns whether the stack is still applying a staged plan. Until that ends, a resource may
+    /// have its new definition but not yet its grant.
+    pub(crate) fn awaits_plan_items(&self, stack: StackId) -> bool {
+        let queue = &self.state.stack(stack).row.queue;
+        self.state.has(crate::level::Feature::Permits)
+            && queue.iter().any(|step| {
+                matches!(step, PendingStep::ApplyStage { consent, .. } if *consent == ConsentScope::Plan)
+            })
+    }
+
+    /// Announces the stack's held actions after a staged plan, which suppresses these events.
+    pub(crate) fn announce_held(&mut self, stack: StackId) {
+        let held = self.state.stack(stack).held.iter().copied();
+        let held = held.filter_map(|id| Some((id, hold_reason(self.state, id)?)));
+        for (id, reason) in held.take(self.items_per_entry()).collect::<Vec<_>>() {
+            self.emit_instance(id, EventKind::ApprovalRequired, reason.message());
+        }
+    }
+}

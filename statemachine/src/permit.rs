@@ -1,0 +1,255 @@
+//! Decides whether an object may be created, updated, deleted or forgotten.
+//!
+//! Only this module can construct a [`Permit`], and every method that assigns an action, deposes an
+//! instance or forgets an instance takes one. A stateful object gets a permit only from a
+//! [`Grant`] in its resource's row, and protection overrides every grant.
+//!
+//! The decisions read only the resource itself and its stack's options. A change to another
+//! resource therefore cannot invalidate a queued action. This module never modifies the state.
+
+pub(crate) mod inherit;
+pub(crate) mod legacy;
+
+use crate::id::{InstanceId, ResourceId};
+use crate::level::Feature;
+use crate::row::{ActionSet, Grant, InstanceRow};
+use crate::state::State;
+
+/// Proof that the action `A` may be performed on the subject that `A` names.
+#[must_use]
+pub(crate) struct Permit<A>(A);
+
+/// Assigning a create for the resource.
+pub(crate) struct Create(pub(crate) ResourceId);
+/// Assigning an update for the resource.
+pub(crate) struct Update(pub(crate) ResourceId);
+/// Taking the current instance out of use, after which its object is deleted.
+pub(crate) struct Depose(pub(crate) InstanceId);
+/// Assigning a delete for the instance.
+pub(crate) struct Delete(pub(crate) InstanceId);
+/// Removing the instance from the state.
+pub(crate) struct Forget(pub(crate) InstanceId);
+
+impl<A> Permit<A> {
+    pub(crate) fn action(&self) -> &A {
+        &self.0
+    }
+}
+
+impl Permit<Create> {
+    pub(crate) fn to_create(state: &State, id: ResourceId) -> Option<Self> {
+        let import = state.resource(id).row.import.as_deref();
+        let is_permitted = !needs_grant(state, id)
+            || import.is_some_and(|object| !object.is_leftover())
+            || allows(state, id, ActionSet::CREATE);
+        is_permitted.then_some(Self(Create(id)))
+    }
+}
+
+impl Permit<Update> {
+    /// Permits assigning an update. Unless [`may_modify`] holds when the call starts, the engine
+    /// only checks that the provider plans no change to the object.
+    pub(crate) fn to_update(id: ResourceId) -> Self {
+        Self(Update(id))
+    }
+}
+
+impl Permit<Depose> {
+    /// Permits giving up the object of a current instance.
+    pub(crate) fn to_depose(state: &State, id: InstanceId) -> Option<Self> {
+        let is_permitted = if state.has(Feature::Permits) {
+            may_destroy(state, id, ActionSet::REPLACE)
+        } else {
+            legacy::may_replace(state, id)
+        };
+        is_permitted.then_some(Self(Depose(id)))
+    }
+
+    /// Like `to_depose`, but also requires that a successor may be created.
+    pub(crate) fn to_replace(state: &State, id: InstanceId) -> Option<Self> {
+        let row = &state.instance(id).row;
+        let may_create =
+            includes_successor(state, id) || Permit::to_create(state, row.resource).is_some();
+        Self::to_depose(state, id).filter(|_| may_create)
+    }
+
+    /// Permits setting aside an object that seems to be missing. Such an object is never deleted.
+    pub(crate) fn to_recreate(state: &State, id: InstanceId) -> Option<Self> {
+        let owner = state.instance(id).row.resource;
+        Permit::to_create(state, owner).map(|_| Self(Depose(id)))
+    }
+}
+
+impl Permit<Delete> {
+    /// Permits deleting an obsolete instance. An instance that is deposed, or whose deletion has
+    /// begun, was checked at that time.
+    pub(crate) fn to_delete(state: &State, id: InstanceId) -> Option<Self> {
+        let row = &state.instance(id).row;
+        let is_permitted = if !state.has(Feature::Permits) {
+            legacy::may_delete(state, id)
+        } else if !row.is_current() || row.delete_begun {
+            row.is_current() || !row.consent.is_missing
+        } else if state.resource(row.resource).definition().is_none() {
+            may_destroy(state, id, ActionSet::DELETE)
+        } else {
+            let actions = ActionSet::REPLACE | ActionSet::DELETE.when(row.tainted);
+            may_destroy(state, id, actions)
+        };
+        is_permitted.then_some(Self(Delete(id)))
+    }
+}
+
+/// The reason why an instance can leave the state without abandoning an object by accident.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Evidence {
+    /// The instance never had an object.
+    NeverCreated,
+    /// The provider confirmed the deletion, or found no object for an obsolete instance.
+    Deleted,
+    /// The object was reported missing, and either holds no data or has a successor.
+    Missing,
+    /// Another instance tracks the same object.
+    TrackedElsewhere,
+    /// A user asked for this instance to be forgotten, in a plan or in a command.
+    Requested,
+}
+
+impl Permit<Forget> {
+    pub(crate) fn to_forget(state: &State, id: InstanceId, evidence: Evidence) -> Self {
+        let row = &state.instance(id).row;
+        debug_assert!(match evidence {
+            Evidence::NeverCreated => row.is_absent(),
+            Evidence::Missing => !must_keep_missing(state, id) || row.consent.is_missing,
+            Evidence::Deleted | Evidence::TrackedElsewhere | Evidence::Requested => true,
+        });
+        Self(Forget(id))
+    }
+}
+
+impl From<Permit<Delete>> for Permit<Forget> {
+    /// With `deletion_policy: retain`, a permitted deletion only forgets the instance.
+    fn from(Permit(Delete(id)): Permit<Delete>) -> Self {
+        Self(Forget(id))
+    }
+}
+
+/// Returns the resource's grant, unless the grant has expired.
+pub(crate) fn live_grant(state: &State, id: ResourceId) -> Option<Grant> {
+    let row = &state.resource(id).row;
+    (row.grant).filter(|grant| grant.index() > state.stack(row.stack).row.permits.expired_at)
+}
+
+pub(crate) fn allows(state: &State, id: ResourceId, action: ActionSet) -> bool {
+    live_grant(state, id).is_some_and(|grant| grant.allows(action))
+}
+
+/// Returns whether an update of the resource may change its object.
+pub(crate) fn may_modify(state: &State, id: ResourceId) -> bool {
+    !needs_grant(state, id) || allows(state, id, ActionSet::UPDATE)
+}
+
+/// Returns whether creating or updating the resource's object needs a grant.
+pub(crate) fn needs_grant(state: &State, id: ResourceId) -> bool {
+    let resource = state.resource(id);
+    let (traits, policy) = (resource.traits(), resource.policy());
+    let is_stateful = policy.and_then(|policy| policy.stateful);
+    state.has(Feature::Permits)
+        && is_stateful.unwrap_or(traits.is_stateful())
+        && !traits.is_reference()
+        && !policy.is_some_and(|policy| policy.read_only)
+}
+
+/// Returns whether deleting the instance's object could lose data.
+pub(crate) fn is_stateful(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    if row.traits.is_reference() {
+        return false;
+    }
+    if let Some(stateful) = resource.policy().and_then(|policy| policy.stateful) {
+        return stateful;
+    }
+    // Instances from earlier releases lack the `stateless` flag, so they all look stateful. The
+    // next submission sets the flag only on the resource. Use the resource's flag if the type is
+    // unchanged.
+    let type_name = |digest| &state.catalogue.definition(digest).type_name;
+    let is_same_type = |desired| type_name(desired) == type_name(row.definition);
+    let is_declared_stateless =
+        !resource.traits().is_stateful() && resource.definition().is_some_and(is_same_type);
+    row.traits.is_stateful() && !is_declared_stateless
+}
+
+/// Returns whether the instance must stay in the state when its object is reported missing.
+pub(crate) fn must_keep_missing(state: &State, id: InstanceId) -> bool {
+    needs_grant(state, state.instance(id).row.resource)
+        && state.wanted_unless_cascaded(id)
+        && is_stateful(state, id)
+}
+
+/// Returns whether a permit to destroy the instance also covers one create. This does not hold for
+/// the cleanup of a failed create, which would otherwise repeat without end.
+pub(crate) fn includes_successor(state: &State, id: InstanceId) -> bool {
+    is_stateful(state, id) && !is_failed_create(&state.instance(id).row)
+}
+
+/// Returns whether `protect` or `prevent_destroy` is set on the resource or its stack.
+pub(crate) fn is_protected(state: &State, id: ResourceId) -> bool {
+    let stack = state.resource(id).row.stack;
+    state.stack(stack).row.options.protect || is_protected_itself(state, id)
+}
+
+fn is_protected_itself(state: &State, id: ResourceId) -> bool {
+    let resource = state.resource(id);
+    let Some(policy) = resource.policy() else {
+        return false;
+    };
+    if !(state.has(Feature::Permits) && state.stack(resource.row.stack).row.is_configuration()) {
+        return policy.protect;
+    }
+    // `prevent_destroy` is stored as `allow_destructive_repair: false`. As in Terraform, the
+    // setting ends with the removal of its block.
+    resource.definition().is_some()
+        && (policy.protect || policy.allow_destructive_repair == Some(false))
+}
+
+/// Returns whether protection forbids destroying the instance, whatever its grant says. Protecting
+/// a whole stack covers only objects that have held data.
+pub(crate) fn is_shielded(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let has_data = || includes_successor(state, id);
+    state.has(Feature::Permits)
+        && (is_protected_itself(state, row.resource)
+            || (is_protected(state, row.resource) && has_data()))
+}
+
+fn is_failed_create(row: &InstanceRow) -> bool {
+    row.tainted || row.consent.failed_create
+}
+
+/// Returns whether the object of a current instance may be destroyed by one of `actions`.
+fn may_destroy(state: &State, id: InstanceId, actions: ActionSet) -> bool {
+    let row = &state.instance(id).row;
+    let resource = state.resource(row.resource);
+    let stack = &state.stack(resource.row.stack).row;
+    let is_opted_in = || {
+        let setting = resource
+            .policy()
+            .and_then(|policy| policy.allow_destructive_repair);
+        setting.unwrap_or(stack.options.allow_destructive_repair)
+    };
+    let is_granted = |grant: Grant| {
+        grant.allows(actions) || (inherit::is_pending_repair(grant) && is_opted_in())
+    };
+    // The leftover of a failed recreation could be the original object under the same name.
+    let is_missing = |old| state.instance(old).row.consent.is_missing;
+    let is_own_leftover = || {
+        is_failed_create(row)
+            && !stack.is_configuration()
+            && !is_protected(state, row.resource)
+            && !resource.deposed().any(is_missing)
+    };
+    !is_shielded(state, id)
+        && (!is_stateful(state, id)
+            || live_grant(state, row.resource).is_some_and(is_granted)
+            || is_own_leftover())
+}

@@ -1,0 +1,136 @@
+//! Extends a change to the dependents whose inputs it changes.
+//!
+//! An instance records what kind of change last altered its attribute values. A dependent derives
+//! its own grant from that record once its dependencies have settled. A submission thus needs no
+//! row for each dependent, and no graph traversal.
+
+use crate::id::ResourceId;
+use crate::level::Feature;
+use crate::permit::{legacy, live_grant};
+use crate::row::{ActionSet, Grant, GrantSource, Origin};
+use crate::state::State;
+use std::cell::LazyCell;
+
+/// Returns the dependencies of resource `id` whose attributes were last changed by `origin`, after
+/// log index `since`. Omits dependencies whose values the resource does not use.
+pub(super) fn changed_inputs(
+    state: &State,
+    id: ResourceId,
+    origin: Origin,
+    since: u64,
+) -> impl Iterator<Item = ResourceId> {
+    let resource = state.resource(id);
+    // Collect the resources whose values the old or the new definition uses, which excludes plain
+    // `depends_on` entries. During a replacement, the old definition may be on a deposed instance.
+    let inputs = LazyCell::new(move || {
+        let replaced = resource.deposed().filter(|_| resource.current.is_none());
+        let instances = resource.current.into_iter().chain(replaced);
+        let applied = instances.map(|id| state.instance(id).row.definition);
+        state.referenced_names(applied.chain(resource.definition()))
+    });
+    resource.row.requires.iter().filter_map(move |required| {
+        let instance = state.instance(state.resource(*required).current?);
+        let cause = instance.row.consent.outputs_changed?;
+        (cause.origin() == origin
+            && cause.index() > since
+            && inputs.contains(&state.resource(*required).row.name))
+        .then_some(*required)
+    })
+}
+
+/// Returns the log index up to which changes permit nothing, because the stack has converged or
+/// applied a plan since.
+fn inherits_after(state: &State, id: ResourceId) -> u64 {
+    let stack = &state.stack(state.resource(id).row.stack).row;
+    stack.permits.expired_at.max(stack.consent.planned_at)
+}
+
+/// Returns the resource's grant, extended by the changes to its inputs. `index` is the current log
+/// index.
+pub(crate) fn effective_grant(state: &State, id: ResourceId, index: u64) -> Option<Grant> {
+    let own = live_grant(state, id);
+    let since = inherits_after(state, id).max(own.map_or(0, Grant::index));
+    let has_changed = |origin| changed_inputs(state, id, origin, since).next().is_some();
+    let mut grant = own;
+    if has_changed(Origin::Automatic) {
+        grant = Some(after_automatic_change(state, id, grant, index));
+    }
+    if has_changed(Origin::Submission) {
+        grant = Some(after_submission(state, id, grant, index));
+    }
+    grant
+}
+
+/// Extends `before` for a change to the resource's inputs that no user requested.
+pub(crate) fn after_automatic_change(
+    state: &State,
+    id: ResourceId,
+    before: Option<Grant>,
+    index: u64,
+) -> Grant {
+    let stack = state.resource(id).row.stack;
+    if !state.stack(stack).row.permits.is_undoing {
+        return after_drift(before, index);
+    }
+    let actions = before.map_or(ActionSet::NONE, Grant::actions);
+    let actions = actions | ActionSet::UPDATE | undoable(state, id);
+    Grant::new(GrantSource::Rollback, actions, index)
+}
+
+/// Extends `before` by an in-place repair. A pending submission no longer covers a replacement that
+/// the drift may have caused.
+pub(crate) fn after_drift(before: Option<Grant>, index: u64) -> Grant {
+    let actions = before.map_or(ActionSet::NONE, Grant::actions) | ActionSet::UPDATE;
+    match before.filter(|grant| grant.is_pending()).map(Grant::source) {
+        Some(GrantSource::Submission) => {
+            let actions = (actions - ActionSet::REPLACE) | ActionSet::REPLACE_IF_EDITED;
+            Grant::new(GrantSource::Repair, actions, index)
+        }
+        source => Grant::new(source.unwrap_or(GrantSource::Repair), actions, index),
+    }
+}
+
+/// Extends `before` for a user's change to the resource or its inputs.
+pub(crate) fn after_submission(
+    state: &State,
+    id: ResourceId,
+    before: Option<Grant>,
+    index: u64,
+) -> Grant {
+    let actions = ActionSet::CREATE | ActionSet::UPDATE;
+    // Every submission reads a read-only resource again. If the user also changed that resource,
+    // the new result is the user's change.
+    let is_read_only = (state.resource(id).policy()).is_some_and(|policy| policy.read_only);
+    match before.filter(|grant| is_pending_repair(*grant) && !is_read_only) {
+        Some(repair) => {
+            let actions = repair.actions() | actions | ActionSet::REPLACE_IF_EDITED;
+            Grant::new(GrantSource::Repair, actions, index)
+        }
+        None => Grant::new(GrantSource::Submission, actions | ActionSet::REPLACE, index),
+    }
+}
+
+pub(crate) fn is_pending_repair(grant: Grant) -> bool {
+    grant.source() == GrantSource::Repair && grant.is_pending()
+}
+
+/// Returns how a rollback may destroy the resource's object: only if the failed change created it.
+pub(crate) fn undoable(state: &State, id: ResourceId) -> ActionSet {
+    let resource = state.resource(id);
+    let permits = &state.stack(resource.row.stack).row.permits;
+    let is_new = resource.current.is_some_and(|current| {
+        current > permits.last_earlier_instance && !state.instance(current).row.consent.is_imported
+    });
+    (ActionSet::REPLACE | ActionSet::DELETE).when(is_new)
+}
+
+/// Returns the resource whose drift or automatic change is the reason for the pending change of
+/// `id`: a dependency whose values changed or, failing that, `id` itself.
+pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<ResourceId> {
+    if !state.has(Feature::Permits) {
+        return legacy::automatic_trigger(state, id);
+    }
+    let grant = effective_grant(state, id, 1)?;
+    let mut inputs = changed_inputs(state, id, Origin::Automatic, inherits_after(state, id));
+    is_pending_repair(grant).then(|| inputs.next().unwrap_or(id))
+}

@@ -1,0 +1,156 @@
+//! The stored form of permits. All values stay empty until the cluster enables
+//! [`Feature::Permits`](crate::level::Feature::Permits).
+
+use crate::id::{InstanceId, Revision};
+use std::fmt;
+use std::num::NonZeroU64;
+use std::ops::{BitOr, Sub};
+
+/// A set of actions on the object of one resource. The default is the empty set.
+#[derive(Clone, Copy, Default, PartialEq, Eq)]
+pub struct ActionSet(u8);
+
+impl ActionSet {
+    pub const NONE: Self = Self(0);
+    /// One create call that may have an effect.
+    pub const CREATE: Self = Self(1);
+    /// Updating the object in place.
+    pub const UPDATE: Self = Self(2);
+    /// Deleting the object while its resource is declared, and creating one successor.
+    pub const REPLACE: Self = Self(4);
+    /// Deleting or forgetting the object once its resource is no longer declared.
+    pub const DELETE: Self = Self(8);
+    /// Like `REPLACE`, but only if the provider confirms that a user's edit requires the
+    /// replacement by itself. Used when an edit and a drift repair are both pending.
+    pub const REPLACE_IF_EDITED: Self = Self(16);
+
+    const NAMES: [&str; 5] = ["create", "update", "replace", "delete", "replace_if_edited"];
+
+    pub fn bits(self) -> u8 {
+        self.0
+    }
+
+    /// Returns `None` if `bits` includes an action that this release does not know.
+    pub fn from_bits(bits: u32) -> Option<Self> {
+        (bits < 1 << Self::NAMES.len()).then_some(Self(bits as u8))
+    }
+
+    /// Returns whether the two sets have an action in common.
+    pub fn intersects(self, other: Self) -> bool {
+        self.0 & other.0 != 0
+    }
+
+    /// Returns `self` if `condition` holds, and otherwise the empty set.
+    #[must_use]
+    pub fn when(self, condition: bool) -> Self {
+        if condition { self } else { Self::NONE }
+    }
+}
+
+impl BitOr for ActionSet {
+    type Output = Self;
+
+    fn bitor(self, other: Self) -> Self {
+        Self(self.0 | other.0)
+    }
+}
+
+impl Sub for ActionSet {
+    type Output = Self;
+
+    fn sub(self, other: Self) -> Self {
+        Self(self.0 & !other.0)
+    }
+}
+
+impl fmt::Debug for ActionSet {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let names = (0..).zip(Self::NAMES);
+        let names = names.filter_map(|(bit, name)| (self.0 >> bit & 1 == 1).then_some(name));
+        write!(f, "[{}]", names.collect::<Vec<_>>().join("+"))
+    }
+}
+
+/// The kind of request behind a [`Grant`]. Decides what the dependents of a changed object may do.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum GrantSource {
+    /// A submission without a plan. Dependents may be updated or replaced.
+    Submission,
+    /// An applied plan. Dependents may do only what the plan lists for them.
+    Plan,
+    /// A drift repair, a revision that the cluster created, or an operator's request for a single
+    /// object. Dependents may be updated in place.
+    Repair,
+    /// A rollback without a plan. Dependents may be updated in place, and replaced if the failed
+    /// revision created them.
+    Rollback,
+}
+
+/// The actions that the log permits on a resource's object. Packed into one word, because every
+/// resource stores a grant.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub struct Grant(NonZeroU64);
+
+impl Grant {
+    /// `index` is the log entry up to which the grant accounts for changes to the resource's inputs.
+    pub fn new(source: GrantSource, actions: ActionSet, index: u64) -> Grant {
+        let word = index << 8 | 1 << 7 | (source as u64) << 5 | u64::from(actions.0);
+        Grant(NonZeroU64::new(word).expect("bit 7 is set"))
+    }
+
+    pub fn source(self) -> GrantSource {
+        use GrantSource::{Plan, Repair, Rollback, Submission};
+        [Submission, Plan, Repair, Rollback][(self.0.get() >> 5 & 3) as usize]
+    }
+
+    pub fn actions(self) -> ActionSet {
+        ActionSet(self.0.get() as u8 & 31)
+    }
+
+    pub fn index(self) -> u64 {
+        self.0.get() >> 8
+    }
+
+    pub fn allows(self, action: ActionSet) -> bool {
+        self.actions().intersects(action)
+    }
+
+    /// Returns whether the grant belongs to an unfinished change of a declared resource.
+    pub(crate) fn is_pending(self) -> bool {
+        self.actions() - ActionSet::DELETE != ActionSet::NONE
+    }
+
+    pub(crate) fn with_actions(self, actions: ActionSet) -> Grant {
+        Grant::new(self.source(), actions, self.index())
+    }
+}
+
+impl fmt::Debug for Grant {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(
+            f,
+            "{:?}{:?}@{}",
+            self.source(),
+            self.actions(),
+            self.index()
+        )
+    }
+}
+
+/// The part of the permits that applies to a whole stack.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct StackPermits {
+    /// The log index at which the stack last converged. Grants up to this index have expired.
+    pub expired_at: u64,
+    /// The revision that preceded the user's unfinished change. An automatic rollback returns to
+    /// this revision.
+    pub undo_to: Revision,
+    /// The newest instance that existed before the user's unfinished change. A rollback without a
+    /// plan may destroy only instances with a higher id.
+    pub last_earlier_instance: InstanceId,
+    /// Set if the latest change is a submission without a plan, which permits another attempt at
+    /// failed creates.
+    pub renews_failed: bool,
+    /// Set from a rollback without a plan until the user's next change.
+    pub is_undoing: bool,
+}

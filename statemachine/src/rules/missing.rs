@@ -1,0 +1,127 @@
+//! Handles a stateful object that a provider reports as missing.
+//!
+//! The report may be wrong, for example during an outage or with the credentials of another account.
+//! The instance therefore stays in the state until a successor exists. If creating the successor
+//! fails, the instance becomes current again, and the next attempt starts by looking for its object.
+
+use crate::command::DriftPolicy;
+use crate::context::ApplyContext;
+use crate::event::EventKind;
+use crate::id::{InstanceId, ResourceId};
+use crate::message::Message;
+use crate::permit::{Evidence, Permit, is_protected, must_keep_missing};
+use crate::row::{Action, ActionSet, Hold, ObservedState, ReportedDrift, Role};
+use crate::rules::drift::drift_policy;
+use crate::state::physical_ids::display_id;
+
+impl ApplyContext<'_> {
+    /// Starts recreating a missing object. The caller must have checked that a plan, an operator or
+    /// the drift policy asks for that.
+    pub(crate) fn recreate(&mut self, id: InstanceId) {
+        let owner = self.state.instance(id).row.resource;
+        if !must_keep_missing(self.state, id) {
+            return self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
+        }
+        self.grant(owner, ActionSet::CREATE | ActionSet::UPDATE);
+        self.set_aside(id);
+    }
+
+    /// Deposes a missing instance so that a successor is created. Returns `false` if the resource
+    /// has no permit to create.
+    fn set_aside(&mut self, id: InstanceId) -> bool {
+        let Some(permit) = Permit::to_recreate(self.state, id) else {
+            return false;
+        };
+        self.track_drift(id, false);
+        self.edit_metadata(id, |row| {
+            row.drift = None;
+            row.consent.extras.edit(|extras| extras.is_missing = true);
+        });
+        self.depose(permit, false);
+        true
+    }
+
+    /// Handles an update or a probe that found no object for an instance that is still needed.
+    /// `lost_action` is the update, or the interrupted action that the probe followed.
+    ///
+    /// An update may use new credentials or a new location, so its finding says nothing about the
+    /// place where the object was created.
+    pub(crate) fn on_missing(&mut self, id: InstanceId, lost_action: Option<Action>) {
+        self.edit(id, |row| {
+            row.assignment = None;
+            row.effect = None;
+            row.fingerprint = None;
+            row.observed = ObservedState::Present { healthy: true };
+        });
+        let row = &self.state.instance(id).row;
+        let owner = row.resource;
+        if row.consent.is_missing && self.set_aside(id) {
+            return;
+        }
+        let may_repair = lost_action.is_none()
+            && drift_policy(self.state, id) == DriftPolicy::Heal
+            && !is_protected(self.state, owner)
+            && self.check_brakes(id, ReportedDrift::Vanished).is_none();
+        if may_repair {
+            self.record_drift(owner);
+            return self.recreate(id);
+        }
+        self.set_hold(id, Hold::Missing);
+    }
+
+    /// Forgets the resource's missing instance once a successor exists, or makes that instance
+    /// current again if no successor is on its way. Returns `true` if the resource changed.
+    pub(crate) fn resolve_missing(&mut self, id: ResourceId) -> bool {
+        let resource = self.state.resource(id);
+        let is_missing = |old: &InstanceId| self.state.instance(*old).row.consent.is_missing;
+        let Some(missing) = resource
+            .deposed()
+            .find(is_missing)
+            .filter(|_| !self.loading)
+        else {
+            return false;
+        };
+        match resource.current.map(|id| &self.state.instance(id).row) {
+            Some(successor) if successor.seen_present && !successor.tainted => {
+                self.forget_missing(missing);
+            }
+            Some(successor) if !successor.is_absent() => return false,
+            None if resource.definition().is_some()
+                && Permit::to_create(self.state, id).is_some() =>
+            {
+                return false;
+            }
+            _ => self.reinstate(missing),
+        }
+        true
+    }
+
+    /// Forgets a missing instance that has a successor. The event names the old object, in case it
+    /// appears again.
+    pub(crate) fn forget_missing(&mut self, id: InstanceId) {
+        let physical_id = self.state.instance(id).row.physical_id.as_deref();
+        let physical_id = physical_id.map(|it| display_id(self.type_name_of(id), it).into());
+        let message = Message::MissingReplaced { physical_id };
+        self.emit_instance(id, EventKind::Forgotten, message);
+        self.forget(Permit::to_forget(self.state, id, Evidence::Missing));
+    }
+
+    /// Makes a missing instance current again. The resource's next action is then an update, which
+    /// either finds the object or confirms that it is missing.
+    pub(crate) fn reinstate(&mut self, id: InstanceId) {
+        let owner = self.state.instance(id).row.resource;
+        if let Some(planned) = self.state.resource(owner).current {
+            self.forget(Permit::to_forget(
+                self.state,
+                planned,
+                Evidence::NeverCreated,
+            ));
+        }
+        self.set_role(id, Role::Current);
+        self.edit(id, |row| {
+            row.drift = Some(ReportedDrift::Vanished);
+            row.fingerprint = None;
+        });
+        self.track_drift(id, true);
+    }
+}
