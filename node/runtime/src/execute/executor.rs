@@ -560,6 +560,7 @@ pub(super) fn result_label(result: &ActionResult) -> &'static str {
     match result {
         ActionResult::Done(_) => "done",
         ActionResult::NeedsReplace { .. } => "needs replacement",
+        ActionResult::NeedsPermit { .. } => "needs permit",
         ActionResult::Declined { .. } => "declined",
         ActionResult::Failed(_) => "failed",
         ActionResult::Indeterminate { .. } => "no verdict",
