@@ -345,8 +345,8 @@ fn is_ours(ctx: &CallContext, spec: &CommandSpec) -> Result<bool, Failure> {
         ObjectOwnership::Ours => Ok(true),
         ObjectOwnership::Foreign => Ok(false),
         ObjectOwnership::Unknown => Err(Failure::cannot_tell(
-            "`read` found an object, but it may have existed before the interrupted create; \
-             run `anneal resource resolve` to specify whether it belongs to this resource",
+            "`read` found an object, but it may have existed before the failed or interrupted \
+             create; run `anneal resource resolve` to specify whether it belongs to this resource",
         )),
     }
 }

@@ -6,7 +6,8 @@ use serde_json::Value;
 
 use super::output::CommandLog;
 use super::ownership::{
-    CreateCheck, ReadOutcome, confirm_absence, lock_for_create, record_owner, release_ownership,
+    CreateCheck, ReadOutcome, confirm_absence, found_after_failed_create, lock_for_create,
+    record_owner, release_ownership,
 };
 use super::schema::{ENDED_ATTRIBUTE, on_change};
 use super::spec::CommandSpec;
@@ -158,9 +159,6 @@ impl CommandProvider {
     }
 
     /// Builds the failure for a `create` command that did not exit with 0.
-    ///
-    /// The failure can report a partially created object, which the engine will then delete. An
-    /// object is therefore reported only if it certainly did not exist before the command ran.
     async fn create_failed(
         &self,
         ctx: &CallContext,
@@ -168,47 +166,34 @@ impl CommandProvider {
         ended: &CommandExit,
     ) -> Failure {
         let failure = command_failure("create", spec, ended, None);
-        let ours = spec.ours == Some(true);
-        let leftover = match spec.effective_read() {
-            None => Err(
-                "cannot check for a partially created object without a `read` command".to_owned(),
-            ),
+        let reason = match spec.effective_read() {
+            None => {
+                "cannot check for a partially created object without a `read` command".to_owned()
+            }
             Some(_) => match self.run_read(ctx, spec, Prior::default()).await {
-                Ok(ReadOutcome::Absent) => Ok(false),
-                Ok(ReadOutcome::Exists(_)) if ours => Ok(true),
-                Ok(ReadOutcome::Exists(_)) => Err(
-                    "cannot tell whether `create` created the object that `read` found, or \
-                     the object already existed"
-                        .to_owned(),
-                ),
-                Ok(ReadOutcome::Inconclusive(reason)) | Err(reason) => Err(format!(
-                    "`read` could not determine whether an object was created ({reason})"
-                )),
-            },
-        };
-        match leftover {
-            Ok(true) => {
-                let object = created_object(ctx, spec, ended);
-                Failure::left_behind(failure.class, object, failure.message)
-            }
-            Ok(false) => {
-                RECORDS.remove(ctx);
-                failure
-            }
-            Err(reason) => {
-                // The failed create may or may not have left an object. `ours` means that no object
-                // existed beforehand. Only then is the record of this attempt worth keeping,
-                // because it proves ownership if a later `read` finds an object.
-                if !ours {
+                Ok(ReadOutcome::Absent) => {
                     RECORDS.remove(ctx);
-                }
-                if spec.delete.is_none() {
                     return failure;
                 }
-                let message = format!("{}\nNothing was deleted: {reason}", failure.message);
-                Failure::nothing_done(failure.class, message)
-            }
+                Ok(ReadOutcome::Exists(printed)) => {
+                    let object = created_object(ctx, spec, ended);
+                    return found_after_failed_create(ctx, spec, &printed, object, failure);
+                }
+                Ok(ReadOutcome::Inconclusive(reason)) | Err(reason) => {
+                    format!("`read` could not determine whether an object was created ({reason})")
+                }
+            },
+        };
+        // The failed create may or may not have left an object. If none existed beforehand, keep
+        // the record of this attempt, so that the retry can account for an object that it finds.
+        if spec.ours != Some(true) {
+            RECORDS.remove(ctx);
         }
+        if spec.delete.is_none() {
+            return failure;
+        }
+        let message = format!("{}\nNothing was deleted: {reason}", failure.message);
+        Failure::nothing_done(failure.class, message)
     }
 
     pub(super) async fn update(

@@ -4,6 +4,9 @@
 //! `read` does not report who created an object, so the provider also runs `read` before `create`.
 //! The instance owns the object only if it was absent at that point. The result is recorded before
 //! `create` starts, so that a later probe can use it.
+//!
+//! A failed `create` needs stronger evidence, because the cleanup deletes the object. `read` can
+//! miss an object during an outage, and `create` then fails precisely because the object exists.
 
 use std::time::Duration;
 
@@ -17,12 +20,16 @@ use crate::failure::{Failure, FailureClass};
 use crate::guard::CommandExit;
 use crate::host_lock::HostLock;
 use crate::read_values::{digest, to_private};
-use crate::request::{Applied, Prior, Values};
+use crate::request::{Applied, ObjectState, Prior, Values};
 use crate::sandbox::{RunIdentity, Sandbox};
 use crate::wait::ensure_active;
 
 /// Polling interval while a concurrent create holds the lock.
 const LOCK_POLL_INTERVAL: Duration = Duration::from_millis(50);
+
+/// The attribute in which `read` can print the `ANNEAL_INSTANCE_ID` that `create` stored in the
+/// object.
+const OWNER_ATTRIBUTE: &str = "anneal_instance_id";
 
 /// The result of running the `read` command.
 pub(super) enum ReadOutcome {
@@ -77,13 +84,11 @@ impl CommandProvider {
         let id = physical_id_of(&printed).unwrap_or_else(|| ctx.idempotency_key.clone());
         let attempt = RECORDS.load::<CommandSpec>(ctx)?;
         if let Some(attempt) = attempt.filter(|attempt| attempt.ours == Some(true)) {
-            let message = "an earlier attempt left a partially created object, which will be deleted \
-             before the retry";
-            let object = attempt.to_object(id, printed);
-            return Err(Failure::left_behind(
-                FailureClass::Transient,
-                object,
-                message,
+            let message = "an earlier `create` failed, and `read` now finds an object";
+            let failure = Failure::nothing_done(FailureClass::Transient, message);
+            let object = attempt.to_object(id, printed.clone());
+            return Err(found_after_failed_create(
+                ctx, &attempt, &printed, object, failure,
             ));
         }
         if spec.adopt {
@@ -107,6 +112,44 @@ impl CommandProvider {
             message: message.to_owned(),
         }))
     }
+}
+
+/// Classifies the `failure` of a `create` command, after which `read` found an object and printed
+/// the attributes `printed`.
+///
+/// The engine deletes an object that is reported as left behind. Without proof of ownership, the
+/// outcome is reported as unknown instead, and the probe that follows asks the operator.
+pub(super) fn found_after_failed_create(
+    ctx: &CallContext,
+    spec: &CommandSpec,
+    printed: &Values,
+    object: ObjectState,
+    failure: Failure,
+) -> Failure {
+    let was_absent = spec.ours == Some(true);
+    let is_tagged = (printed.get(OWNER_ATTRIBUTE)).is_some_and(|owner| *owner == ctx.instance_id);
+    // Without a `delete` command, the cleanup destroys nothing and only lets `create` run again.
+    if was_absent && (is_tagged || spec.delete.is_none()) {
+        return Failure::left_behind(failure.class, object, failure.message);
+    }
+    if spec.delete.is_none() {
+        RECORDS.remove(ctx);
+        return failure;
+    }
+    let unproven = CommandSpec {
+        ours: Some(false),
+        ..spec.clone()
+    };
+    if RECORDS.save(ctx, &unproven).is_err() {
+        // The probe would claim the object because of the outdated record.
+        RECORDS.remove(ctx);
+    }
+    let message = format!(
+        "{}\nNothing was deleted: cannot tell whether `create` created the object that `read` \
+         found, or the object already existed",
+        failure.message
+    );
+    Failure::unknown_outcome(failure.class, message)
 }
 
 /// Decides whether exit code 1 from the `read` command really means that the object is absent.

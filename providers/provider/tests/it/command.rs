@@ -197,13 +197,10 @@ async fn failed_create_with_read_reports_leftovers() {
     )
     .await
     .unwrap_err();
-    assert!(
-        matches!(partial.verdict, FailureEffect::LeftBehind(_)),
-        "{partial:?}"
-    );
+    assert_eq!(partial.verdict, FailureEffect::Unknown, "{partial}");
 
     // Delete the object that the failed create left behind, passing only its physical id. The
-    // engine may have stored no other state.
+    // engine has no other state if an operator resolved the object as present.
     assert_eq!(records(), 1);
     let left = anneal_provider::ObjectState {
         physical_id: "cluster-1-create-1".to_owned(),

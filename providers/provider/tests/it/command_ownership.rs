@@ -121,19 +121,20 @@ async fn failed_create_without_usable_read_reports_no_leftover() {
     assert!(is_untouched(&path));
 }
 
+/// Returns a `read` script that prints the owner that `create` has written into the directory.
+fn read_owner(path: &str) -> String {
+    format!(r#"test -d {path} && echo "{{\"anneal_instance_id\": \"$(cat {path}/owner)\"}}""#)
+}
+
 #[tokio::test]
-async fn leftover_is_owned_only_if_read_reported_absent_before() {
+async fn leftover_is_deleted_if_read_shows_its_owner() {
     let (host, provider) = (Host::new(), provider());
     let path = host.path("made");
-    let partial = json!({"create": format!("mkdir {path}; exit 1")});
-    let failure = create(
-        &provider,
-        &host.call("1", 1),
-        COMMAND,
-        &directory(&path, partial.clone()),
-    )
-    .await
-    .unwrap_err();
+    let partial = format!("mkdir {path}; echo $ANNEAL_INSTANCE_ID > {path}/owner; exit 1");
+    let wanted = directory(&path, json!({"create": partial, "read": read_owner(&path)}));
+    let failure = create(&provider, &host.call("1", 1), COMMAND, &wanted)
+        .await
+        .unwrap_err();
     let FailureEffect::LeftBehind(left) = failure.verdict else {
         panic!("expected a leftover directory: {failure:?}");
     };
@@ -142,21 +143,31 @@ async fn leftover_is_owned_only_if_read_reported_absent_before() {
         Ok(Applied::Deleted)
     );
     assert!(!fs::exists(&path).unwrap());
+}
 
-    // Use `ls` as the `read` script. `ls` exits with 2 for a missing path, and the provider treats
-    // that code as an error, not as "absent". The provider therefore cannot tell whether the
-    // directory existed before the create.
-    let mut unsure = directory(&path, partial);
-    unsure.insert("read".to_owned(), json!(format!("ls {path}")));
-    let failure = create(&provider, &host.call("2", 3), COMMAND, &unsure)
-        .await
-        .unwrap_err();
-    assert_eq!(failure.verdict, FailureEffect::NothingDone);
-    assert!(
-        failure.message.contains("or the object already existed"),
-        "{failure}"
-    );
-    assert!(fs::exists(&path).unwrap());
+#[tokio::test]
+async fn existing_object_that_read_missed_is_not_a_leftover() {
+    let (host, provider) = (Host::new(), provider());
+    let path = foreign_directory(&host);
+    // The first `read` reports that the object is absent (1), or fails (2).
+    for (instance, code) in [("1", 1), ("2", 2)] {
+        let online = host.path(&format!("online-{instance}"));
+        let outage = format!("test -e {online} || {{ touch {online}; exit {code}; }}");
+        let wanted = directory(
+            &path,
+            json!({"read": format!("{outage}; {}", read_owner(&path))}),
+        );
+        let failure = create(&provider, &host.call(instance, 1), COMMAND, &wanted)
+            .await
+            .unwrap_err();
+        assert_eq!(failure.verdict, FailureEffect::Unknown, "{failure}");
+        assert!(failure.message.contains("File exists"), "{failure}");
+        let aim = Aim::new(ActionKind::Create, Some(&wanted));
+        let failure = failed_probe(&provider, &host.call(instance, 2), COMMAND, aim).await;
+        assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
+        expect_conflict(&provider, &host.call(instance, 3), &wanted).await;
+    }
+    assert!(is_untouched(&path));
 }
 
 async fn delete_tainted(
@@ -235,10 +246,7 @@ async fn unreadable_leftover_is_reported_by_next_attempt() {
     let failure = create(&provider, &host.call("1", 2), COMMAND, &wanted)
         .await
         .unwrap_err();
-    assert!(
-        matches!(failure.verdict, FailureEffect::LeftBehind(_)),
-        "{failure:?}"
-    );
+    assert_eq!(failure.verdict, FailureEffect::Unknown, "{failure}");
 }
 
 #[tokio::test]

@@ -209,8 +209,8 @@ async fn plaintext_records_are_readable_after_adding_key() {
     let provider = CommandProvider::new(companion());
     let object = host.path("object");
     let wanted = values(json!({
-        "create": format!("touch {object}; echo {SECRET}; exit 1"),
-        "read": format!("test -e {object}"),
+        "create": format!("echo $ANNEAL_INSTANCE_ID > {object}; echo {SECRET}; exit 1"),
+        "read": format!(r#"test -e {object} && echo "{{\"anneal_instance_id\": \"$(cat {object})\"}}""#),
         "delete": format!("rm {object}"),
         "environment": {"PASSWORD": SECRET},
     }));
