@@ -75,6 +75,21 @@ impl ResourceType for &'static ChildType {
         Ok(with_parent_id(&parent_id, child))
     }
 
+    async fn tagged_objects(
+        &self,
+        call: &Call<'_>,
+        properties: Option<&Values>,
+    ) -> Result<Vec<Value>, Failure> {
+        let Some(properties) = properties else {
+            return Ok(Vec::new());
+        };
+        let parent_id = self.parent(call, properties).await?;
+        let collection = &self.descriptor.collection;
+        let mut children = call.cloud.list_children(collection, &parent_id).await?;
+        children.retain(|child| self.descriptor.tag.is_on(call.ctx, child));
+        Ok(children)
+    }
+
     async fn find(
         &self,
         call: &Call<'_>,

@@ -8,6 +8,7 @@
 
 mod accept;
 mod adopt;
+mod duplicates;
 mod import;
 mod replace;
 
@@ -448,12 +449,17 @@ impl Flow<'_> {
     }
 
     /// Deletes the object and waits until the deletion has finished.
-    pub(crate) async fn delete(&self, prior: Prior<'_>) -> Result<Applied, Failure> {
+    pub(crate) async fn delete(
+        &self,
+        prior: Prior<'_>,
+        half_made: bool,
+    ) -> Result<Applied, Failure> {
         let mut record = ObjectRecord::from_bytes(prior.private);
         let found = self.known_id(prior).await?;
         if found.is_some() {
             let mut known = record.unwrap_or_else(|| self.incomplete_record());
             known.previous = prior.properties.cloned();
+            known.whole &= !half_made;
             record = Some(self.with_type_data(known, prior.properties).await?);
         }
         if let Some(physical_id) = &found {

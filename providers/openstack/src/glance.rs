@@ -223,6 +223,17 @@ impl ResourceType for WebImage {
         Ok(UpdateOutcome::Applied)
     }
 
+    async fn tagged_objects(
+        &self,
+        call: &Call<'_>,
+        _properties: Option<&Values>,
+    ) -> Result<Vec<Value>, Failure> {
+        let query = format!("{KEY}={}", url_encode(&call.ctx.instance_id));
+        let mut images = call.cloud.list(&IMAGE.collection, &query).await?;
+        images.retain(|image| image[KEY] == call.ctx.instance_id);
+        Ok(images)
+    }
+
     async fn find(
         &self,
         call: &Call<'_>,

@@ -222,6 +222,16 @@ pub(crate) trait ResourceType: Send + Sync {
         crate::object::tag::find(self, call, properties).await
     }
 
+    /// Lists all objects that carry this instance's ownership tag. May return an empty list if the
+    /// service's uniqueness rules prevent duplicates.
+    async fn tagged_objects(
+        &self,
+        call: &Call<'_>,
+        properties: Option<&Values>,
+    ) -> Result<Vec<Value>, Failure> {
+        crate::object::tag::list_tagged(self.descriptor(), call, properties).await
+    }
+
     /// Returns the value of a property in `object`, or `None` if the service does not report it.
     fn observed_value(&self, object: &Value, property: &str) -> Option<Value> {
         field_value(self.descriptor(), object, property)

@@ -7,9 +7,10 @@ use std::sync::Arc;
 
 use anneal_provider::{
     AcceptRequest, Accepted, Applied, ApplyRequest, BootTime, CallContext, Capabilities,
-    ConstraintCheck, Diagnostic, Failure, HandoverRequest, HandoverStep, IdScope, IdScopeRequest,
-    ImportRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan, PlanRequest,
-    PlannedAction, Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema, Values,
+    ConstraintCheck, Diagnostic, Duplicate, Failure, HandoverRequest, HandoverStep, IdScope,
+    IdScopeRequest, ImportRequest, LookUpRequest, ObjectState, Observed, OnChange, Plan,
+    PlanRequest, PlannedAction, Prior, PropertyPath, Provider, ReadRequest, SUSPENDED, TypeSchema,
+    Values,
 };
 use async_trait::async_trait;
 use serde_json::Value;
@@ -24,8 +25,8 @@ use crate::operation::Operation;
 use crate::schema::TypeCatalog;
 use crate::tenant::Keystone;
 
-/// How long an OpenStack service may keep working on a request after the provider call that sent
-/// the request was interrupted.
+/// How long a change may take to become visible to reads. After a lost create, the engine also
+/// waits for the request timeout, which depends on the cloud's settings.
 const LAG: Duration = Duration::from_secs(5);
 
 /// Maximum number of concurrent reads per type. A single listing can serve this many reads.
@@ -266,7 +267,9 @@ impl Provider for OpenStackProvider {
                 flow.sync_suspension(updated, was_suspended, is_suspended(properties))
                     .await
             }
-            ApplyRequest::Delete { prior, .. } => {
+            ApplyRequest::Delete {
+                prior, half_made, ..
+            } => {
                 operation.require_same_location().await?;
                 if operation.is_foreign().await? {
                     // The object now has another owner, so do not delete it. `is_foreign` has
@@ -279,7 +282,7 @@ impl Provider for OpenStackProvider {
                     properties: before.as_ref(),
                     ..prior
                 };
-                flow.delete(prior).await
+                flow.delete(prior, half_made).await
             }
         }
     }
@@ -331,6 +334,31 @@ impl Provider for OpenStackProvider {
             .properties
             .map(|given| self.types.complete(request.type_name, given));
         flow.kind.find(&flow.call, properties.as_ref()).await
+    }
+
+    async fn request_timeout(
+        &self,
+        ctx: &CallContext,
+        _request: ReadRequest<'_>,
+    ) -> Result<Duration, Failure> {
+        let cloud = self.clouds.cloud(&ctx.config).await?;
+        Ok(cloud.session.request_timeout)
+    }
+
+    async fn duplicates(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+    ) -> Result<Vec<Duplicate>, Failure> {
+        let (type_name, prior) = (request.type_name, request.prior);
+        let Some(own_id) = prior.physical_id else {
+            return Ok(Vec::new());
+        };
+        let operation = self.begin(ctx, type_name, prior).await?;
+        operation.require_same_location().await?;
+        let properties = (prior.properties).map(|given| self.normalized(type_name, given));
+        let flow = operation.flow();
+        flow.duplicates(own_id, properties.as_ref()).await
     }
 
     async fn left_by_another_cluster(

@@ -191,7 +191,9 @@ async fn tag_new_container(
 ) -> Result<(), Failure> {
     let tagged = set_headers(call, name, headers).await;
     if (tagged.as_ref()).is_err_and(|failure| failure.verdict == FailureEffect::NothingDone) {
-        delete_if_empty(call, name).await?;
+        // If the container remains, the create has had an effect.
+        let deleted = delete_if_empty(call, name).await;
+        deleted.map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))?;
     }
     tagged
 }

@@ -14,6 +14,8 @@ use serde_json::Value;
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
+use crate::identity::ObjectClaim;
+
 /// A point in time on `CLOCK_BOOTTIME`, the monotonic clock that keeps running while the machine is
 /// suspended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -92,6 +94,11 @@ pub trait Progress: Send + Sync {
     /// belong to the same stack as this call, so that the stack can recreate it.
     fn is_disposable(&self, _instance_id: &str) -> bool {
         false
+    }
+
+    /// Returns whether another resource manages the object with this type and physical id.
+    fn claim_on(&self, _type_name: &str, _physical_id: &str) -> ObjectClaim {
+        ObjectClaim::Unclaimed
     }
 }
 
@@ -222,6 +229,15 @@ impl CallContext {
     pub(crate) fn is_disposable(&self, instance_id: &str) -> bool {
         let progress = self.progress.as_ref();
         progress.is_some_and(|progress| progress.is_disposable(instance_id))
+    }
+
+    /// Returns whether another resource manages an object that this call would destroy as a side
+    /// effect. See [`Progress::claim_on`].
+    pub fn claim_on(&self, type_name: &str, physical_id: &str) -> ObjectClaim {
+        match &self.progress {
+            Some(progress) => progress.claim_on(type_name, physical_id),
+            None => ObjectClaim::Unclaimed,
+        }
     }
 
     /// Returns `true` if the call may still have side effects: the call is not cancelled, and

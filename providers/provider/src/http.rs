@@ -4,6 +4,7 @@ mod accept;
 mod actions;
 mod body;
 mod clients;
+mod duplicates;
 mod exchange;
 mod fields;
 mod matching;
@@ -16,6 +17,7 @@ mod scope;
 mod spec;
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde_json::Value;
@@ -28,7 +30,7 @@ use self::spec::{HttpSpec, INVALID_POINTER, is_pointer};
 use crate::call::CallContext;
 use crate::compare::Comparison;
 use crate::failure::Failure;
-use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+use crate::identity::{Duplicate, IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::ignore::{AcceptRequest, Accepted};
 use crate::path::PropertyPath;
 use crate::provider::Provider;
@@ -388,6 +390,25 @@ impl Provider for HttpProvider {
                 };
                 self.read(ctx, ReadRequest { prior, ..request }).await
             }
+        }
+    }
+
+    async fn request_timeout(
+        &self,
+        _ctx: &CallContext,
+        request: ReadRequest<'_>,
+    ) -> Result<Duration, Failure> {
+        Ok(spec_for_read(&request)?.timeout)
+    }
+
+    async fn duplicates(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+    ) -> Result<Vec<Duplicate>, Failure> {
+        match HttpSpec::from_prior(request.prior).zip(request.prior.physical_id) {
+            Some((spec, own_id)) => self.find_duplicates(ctx, &spec, own_id).await,
+            None => Ok(Vec::new()),
         }
     }
 

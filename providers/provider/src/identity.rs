@@ -85,3 +85,27 @@ impl Occupant {
         }
     }
 }
+
+/// A second object with an instance's ownership tag, left by a create request that completed after
+/// the engine had repeated the request.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Duplicate {
+    /// The id of the second object.
+    pub physical_id: String,
+    /// Whether the instance certainly created the object. If not, the engine reports the object but
+    /// never deletes it.
+    pub is_proven: bool,
+}
+
+/// Whether a resource of this cluster manages an object that another resource's delete would
+/// destroy as a side effect.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ObjectClaim {
+    /// A resource manages or references the object, so the object must survive.
+    Kept,
+    /// The object's resource is being deleted with the same stack, and does not retain the object.
+    Released,
+    /// No resource is known to manage the object.
+    Unclaimed,
+}

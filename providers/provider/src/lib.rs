@@ -74,7 +74,7 @@ pub use hosts::{
     shown_id,
 };
 pub use http::{HttpProvider, choose_tls, client_for};
-pub use identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+pub use identity::{Duplicate, IdScope, IdScopeRequest, ObjectClaim, Occupant, OccupantRequest};
 pub use ignore::{AcceptRequest, Accepted, IgnoredPaths};
 pub use log_file::{Logs, LogsRequest};
 pub use name::{is_physical_name_of, physical_name};

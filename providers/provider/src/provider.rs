@@ -1,6 +1,7 @@
 //! The [`Provider`] trait, through which engines manage all external objects.
 
 use std::path::Path;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde_json::Value;
@@ -8,7 +9,7 @@ use serde_json::Value;
 use crate::call::{CallContext, ChangeListener};
 use crate::failure::Failure;
 use crate::handover::HandoverRequest;
-use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+use crate::identity::{Duplicate, IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::ignore::{AcceptRequest, Accepted};
 use crate::log_file::{Logs, LogsRequest};
 use crate::path::PropertyPath;
@@ -178,6 +179,33 @@ pub trait Provider: Send + Sync {
                 self.read(ctx, ReadRequest { prior, ..request }).await
             }
         }
+    }
+
+    /// Returns how long the external system may keep working on a create request whose response was
+    /// lost. Until that time has passed, the engine keeps probing instead of repeating the create.
+    ///
+    /// `request` is the probe that found no object. Unlike the schema's `lag`, the result may
+    /// depend on the resource's properties and on the provider's configuration.
+    async fn request_timeout(
+        &self,
+        _ctx: &CallContext,
+        _request: ReadRequest<'_>,
+    ) -> Result<Duration, Failure> {
+        Ok(Duration::ZERO)
+    }
+
+    /// Returns the objects other than the instance's own that carry the instance's ownership tag.
+    /// Must have no side effects.
+    ///
+    /// The engine asks only about instances that had a call with an unknown outcome. A drift check
+    /// reports the duplicates. Before deleting the instance's object, the engine deletes each
+    /// proven duplicate with an [`ApplyRequest::Delete`] that has `half_made` set.
+    async fn duplicates(
+        &self,
+        _ctx: &CallContext,
+        _request: ReadRequest<'_>,
+    ) -> Result<Vec<Duplicate>, Failure> {
+        Ok(Vec::new())
     }
 
     /// Returns the physical id of an object that another cluster created for the same resource.

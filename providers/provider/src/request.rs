@@ -39,8 +39,9 @@ pub enum ConstraintCheck {
 /// The stored state of an instance, as returned by earlier provider calls.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Prior<'a> {
-    /// The last applied properties, if the engine still has them. The built-in providers do not
-    /// depend on this field, because they store the data they need in `private`.
+    /// The last applied properties, if the engine still has them. When deleting an object that an
+    /// operator resolved as present, the engine has no stored state and passes the declared
+    /// properties instead.
     pub properties: Option<&'a Values>,
     /// The last reported attributes.
     pub attributes: Option<&'a Values>,

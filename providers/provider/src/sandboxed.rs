@@ -2,6 +2,7 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use async_trait::async_trait;
 use serde_json::Value;
@@ -9,7 +10,7 @@ use serde_json::Value;
 use crate::call::{CallContext, ChangeListener};
 use crate::failure::Failure;
 use crate::handover::HandoverRequest;
-use crate::identity::{IdScope, IdScopeRequest, Occupant, OccupantRequest};
+use crate::identity::{Duplicate, IdScope, IdScopeRequest, Occupant, OccupantRequest};
 use crate::ignore::{AcceptRequest, Accepted};
 use crate::log_file::{Logs, LogsRequest};
 use crate::path::PropertyPath;
@@ -177,6 +178,22 @@ impl Provider for SandboxedProvider {
 
     async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         self.observe(self.inner.look(ctx, request)).await
+    }
+
+    async fn request_timeout(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+    ) -> Result<Duration, Failure> {
+        self.call(self.inner.request_timeout(ctx, request)).await
+    }
+
+    async fn duplicates(
+        &self,
+        ctx: &CallContext,
+        request: ReadRequest<'_>,
+    ) -> Result<Vec<Duplicate>, Failure> {
+        self.call(self.inner.duplicates(ctx, request)).await
     }
 
     async fn left_by_another_cluster(

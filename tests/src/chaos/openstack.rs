@@ -61,7 +61,10 @@ impl OpenStackTarget {
     ///
     /// Returns an error if the fake fails to start or authentication fails.
     pub(super) async fn start(host: &str, real: Option<ServerSpec>) -> Result<Self, String> {
-        let (cloud, servers) = match real {
+        // After a lost create, Anneal waits for the whole request timeout, which is two minutes by
+        // default.
+        let timeout_seconds = if real.is_some() { "30" } else { "5" };
+        let (mut cloud, servers) = match real {
             Some(servers) => (OpenStack::from_environment().await?, servers),
             None => {
                 let host: IpAddr = host.parse().map_err(|error| format!("{host}: {error}"))?;
@@ -72,6 +75,7 @@ impl OpenStackTarget {
                 (OpenStack::fake_at(host).await?, servers)
             }
         };
+        (cloud.variables).push(("OS_API_TIMEOUT".to_owned(), timeout_seconds.to_owned()));
         Ok(Self {
             cloud,
             servers,

@@ -24,6 +24,7 @@ mod isolation;
 mod keystone;
 mod limits;
 mod logs;
+mod lost_creates;
 mod make_test;
 mod members;
 mod mutants;

@@ -311,7 +311,9 @@ async fn crashes_and_lost_responses_cause_no_duplicates_or_leaks() {
     println!("SEED={seed}");
     let cloud = FakeOpenStack::start().await;
     // Creating flavors and volume types requires admin credentials.
-    let variables = openstack::variables(cloud.admin_env());
+    let mut variables = openstack::variables(cloud.admin_env());
+    // After a lost create, Anneal waits for the whole request timeout.
+    variables.push(("OS_API_TIMEOUT".to_owned(), "5".to_owned()));
     let flags = [
         "--engine-heartbeat=300ms",
         "--engine-lease=2s",

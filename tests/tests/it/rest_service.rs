@@ -19,11 +19,21 @@ use tokio::{net::TcpListener, runtime::Runtime};
 /// Objects by tenant (the `X-Tenant` header) and path.
 type Objects = Arc<Mutex<BTreeMap<(String, String), Value>>>;
 
+/// The create request that the service fails instead of executing.
+#[derive(Default)]
+struct FailedCreate {
+    /// The status for the next create request.
+    status: Option<StatusCode>,
+    /// The body of the request, once the request has arrived.
+    body: Option<Value>,
+}
+
 /// Fake service that assigns ids starting at 1, separately for each collection and tenant. A POST
 /// with an explicit `id` overwrites that object.
 pub(crate) struct RestService {
     pub(crate) url: String,
     objects: Objects,
+    failed_create: Arc<Mutex<FailedCreate>>,
     _runtime: Runtime,
 }
 
@@ -35,13 +45,29 @@ impl RestService {
         let url = format!("http://{}", listener.local_addr().expect("an address"));
         let objects = Objects::default();
         let router = Router::new().fallback(any(respond));
-        let router = router.with_state(Arc::clone(&objects));
+        let failed_create = Arc::default();
+        let router = router.with_state((Arc::clone(&objects), Arc::clone(&failed_create)));
         runtime.spawn(async { axum::serve(listener, router).await });
         Self {
             url,
             objects,
+            failed_create,
             _runtime: runtime,
         }
+    }
+
+    /// Responds to the next POST with `status`, without executing the request.
+    pub(crate) fn fail_next_create(&self, status: StatusCode) {
+        self.failed_create.lock().expect("not poisoned").status = Some(status);
+    }
+
+    /// Executes the failed POST after all, as a service behind a gateway may do.
+    pub(crate) fn complete_failed_create(&self, collection: &str, id: u64) {
+        let body = self.failed_create.lock().expect("not poisoned").body.take();
+        self.edit(&format!("/{collection}/{id}"), |object| {
+            *object = body.expect("a failed create");
+            object["id"] = id.into();
+        });
     }
 
     /// Returns the sorted `name` fields of all objects.
@@ -90,7 +116,7 @@ impl RestService {
 }
 
 async fn respond(
-    State(objects): State<Objects>,
+    State((objects, failed_create)): State<(Objects, Arc<Mutex<FailedCreate>>)>,
     method: Method,
     uri: Uri,
     headers: HeaderMap,
@@ -100,6 +126,11 @@ async fn respond(
     let tenant = headers.get("x-tenant").and_then(|it| it.to_str().ok());
     let (tenant, path) = (tenant.unwrap_or_default().to_owned(), uri.path().to_owned());
     let mut body: Value = serde_json::from_str(&body).unwrap_or_default();
+    let mut failed_create = failed_create.lock().expect("not poisoned");
+    if let Some(status) = failed_create.status.take_if(|_| method == Method::POST) {
+        failed_create.body = Some(body);
+        return (status, String::new());
+    }
     let listed = objects.iter().filter(|((owner, at), _)| {
         *owner == tenant && at.rsplit_once('/').is_some_and(|it| it.0 == path)
     });

@@ -178,6 +178,21 @@ async fn apply_without_update(
     }
 }
 
+/// Runs a provider method that has no side effects, bounded by the lease and the call's deadline.
+pub(super) async fn query<T>(
+    ctx: &CallContext,
+    query: impl Future<Output = Result<T, Failure>>,
+) -> Result<T, Failure> {
+    tokio::select! {
+        biased;
+        response = AssertUnwindSafe(query).catch_unwind() => response.unwrap_or_else(|panic| {
+            let message = format!("the provider panicked: {}", panic_message(&*panic));
+            Err(Failure::refused(message))
+        }),
+        reason = wait_for_abort(ctx) => Err(Failure::nothing_done(FailureClass::Transient, reason)),
+    }
+}
+
 /// Waits until the call must stop, and returns the reason.
 pub(super) async fn wait_for_abort(ctx: &CallContext) -> &'static str {
     let mut lease = ctx.lease.clone();

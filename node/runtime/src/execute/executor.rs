@@ -356,6 +356,7 @@ impl Executor {
         let references = &definition.references;
         let gather = |machine: &StateMachine| {
             preflight::check_and_snapshot(machine, action, references, chunk)
+                .map(|snapshot| snapshot.with_original_sources(machine))
         };
         let env = &self.env;
         let assignment = &action.assignment;

@@ -18,7 +18,9 @@ use anneal_store::cluster_id::id_at_creation;
 use futures_util::FutureExt;
 
 use super::call::{self, ProviderOperation, ProviderResponse};
+use super::duplicates::DuplicateSearch;
 use super::executor::Executor;
+use super::late_create;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
 
@@ -38,7 +40,8 @@ struct Handover<'a> {
 }
 
 /// Calls the provider. For a replacement, also runs the steps before and after the call that move
-/// attachments, such as ports, between the old and the new object.
+/// attachments, such as ports, between the old and the new object. After a lost create, also
+/// accounts for an object that appears late.
 pub(super) async fn call(
     shared: &Executor,
     ctx: &CallContext,
@@ -50,13 +53,16 @@ pub(super) async fn call(
         ctx,
         request,
     };
-    let response = match handover.prepare(operation).await {
+    let mut response = match handover.prepare(operation).await {
         Ok(()) => call::call(&*request.provider, ctx, operation).await,
         Err(failure) => ProviderResponse::Applied(Err(Failure {
             verdict: FailureEffect::NothingDone,
             ..failure
         })),
     };
+    if let ProviderOperation::Probe(read) = operation {
+        response = late_create::await_timeout(&shared.replica, ctx, request, read, response).await;
+    }
     if leaves_no_object(operation, &response) {
         handover.restore().await;
     }
@@ -85,6 +91,18 @@ fn leaves_no_object(operation: ProviderOperation<'_>, response: &ProviderRespons
 
 impl Handover<'_> {
     async fn prepare(&self, operation: ProviderOperation<'_>) -> Result<(), Failure> {
+        if let ProviderOperation::Apply(ApplyRequest::Delete {
+            type_name, prior, ..
+        }) = operation
+        {
+            let search = DuplicateSearch {
+                replica: &self.shared.replica,
+                provider: &*self.request.provider,
+                ctx: self.ctx,
+                instance: self.request.snapshot.assignment.instance,
+            };
+            search.delete_all(type_name, prior).await?;
+        }
         match operation {
             ProviderOperation::Apply(ApplyRequest::Create { properties, .. }) => {
                 let step = HandoverStep::Release {

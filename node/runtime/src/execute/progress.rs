@@ -3,7 +3,7 @@
 
 use std::sync::{Arc, Mutex};
 
-use anneal_provider::Progress;
+use anneal_provider::{ObjectClaim, Progress};
 use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::id::Text;
 use anneal_statemachine::view::AssignmentView;
@@ -114,5 +114,10 @@ impl Progress for CallProgress {
     fn is_disposable(&self, instance_id: &str) -> bool {
         self.tagged
             .is_disposable(self.assignment.stack, instance_id)
+    }
+
+    fn claim_on(&self, type_name: &str, physical_id: &str) -> ObjectClaim {
+        self.tagged
+            .claim_on(&self.assignment, type_name, physical_id)
     }
 }

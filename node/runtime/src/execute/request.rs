@@ -8,6 +8,7 @@ mod computed;
 mod evaluation;
 mod ignored;
 mod repair;
+mod resolved;
 mod software_config;
 
 use std::path::Path;
@@ -165,6 +166,7 @@ impl ProviderRequest {
         if let Some(result) = request.load_config(rows, declared, moved_from.is_some())? {
             return Ok(PreparedAction::Finished(result));
         }
+        request.assume_declared_properties(rows, progress)?;
         let ended = match request.snapshot.assignment.action {
             Action::Delete => {
                 request.collect_prior_secrets(rows, progress)?;

@@ -10,11 +10,14 @@
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 
-use anneal_provider::{ApplyRequest, CallContext, Occupant, OccupantRequest};
+use anneal_provider::{ApplyRequest, CallContext, ObjectClaim, Occupant, OccupantRequest};
+use anneal_resource::values::canonical;
 use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{ActionResult, DeletionPolicy};
+use anneal_statemachine::digest::value_digest;
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::row::Action;
+use anneal_statemachine::view::AssignmentView;
 use anneal_store::{cluster_id::id_at_creation, replica::Replica};
 use futures_util::FutureExt;
 
@@ -220,6 +223,48 @@ impl TaggedObjects {
         id_at_creation(&self.cluster_id, instance) == cluster
             && self.replica.read(check) == Some(true)
     }
+
+    /// Returns whether a resource manages or references an object that the delete `assignment`
+    /// would destroy as a side effect.
+    pub(super) fn claim_on(
+        &self,
+        assignment: &AssignmentView,
+        type_name: &str,
+        physical_id: &str,
+    ) -> ObjectClaim {
+        let is_released = |machine: &StateMachine, holder: InstanceId| {
+            let resource = machine.resource(machine.instance(holder)?.row.resource)?;
+            let stack = machine.stack(resource.stack)?.row;
+            let is_kept = (resource.policy)
+                .is_some_and(|policy| policy.protect || policy.deletion == DeletionPolicy::Retain);
+            let is_deleted = stack.deleting && !stack.options.protect && !is_kept;
+            Some(is_deleted && resource.stack == assignment.stack)
+        };
+        self.replica.read(|machine| {
+            let mut holders = machine.instances_with_id(type_name, physical_id).peekable();
+            if is_external_dependency(machine, assignment.instance, physical_id) {
+                ObjectClaim::Kept
+            } else if holders.peek().is_none() {
+                ObjectClaim::Unclaimed
+            } else if holders.all(|holder| is_released(machine, holder) == Some(true)) {
+                ObjectClaim::Released
+            } else {
+                ObjectClaim::Kept
+            }
+        })
+    }
+}
+
+/// Returns whether `instance` depends on a resource whose `external_id` is `physical_id`. Such a
+/// resource stores no physical id, so the value of `get_resource` identifies its object.
+fn is_external_dependency(machine: &StateMachine, instance: InstanceId, physical_id: &str) -> bool {
+    let digest = value_digest(&canonical(&physical_id.into()));
+    let requires = (machine.instance(instance).into_iter()).flat_map(|found| &found.row.requires);
+    requires
+        .filter_map(|required| machine.instance(*required))
+        .filter(|required| required.row.traits.is_reference())
+        .flat_map(|required| &required.row.outputs)
+        .any(|output| output.name.is_none() && output.digest == digest)
 }
 
 /// Splits an ownership tag into the cluster id and the instance.

@@ -41,6 +41,7 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio_util::sync::CancellationToken;
 
 use super::read_only::changed_results;
+use crate::execute::duplicates::DuplicateSearch;
 use crate::execute::request::ProviderEnv;
 use crate::lease::Engine;
 
@@ -296,7 +297,14 @@ impl DriftReader {
         let ctx = self.context(settled, configured.config);
         let read = async {
             if external_id.is_none() {
-                return read_drift(&**provider, &ctx, request, &settled.ignored).await;
+                let observed = read_drift(&**provider, &ctx, request, &settled.ignored).await?;
+                let search = DuplicateSearch {
+                    replica: &self.replica,
+                    provider: &**provider,
+                    ctx: &ctx,
+                    instance: settled.instance,
+                };
+                return search.add_to_drift(request, observed).await;
             }
             let mut observed = provider.read_external(&ctx, request).await?;
             remove_ignored(&settled.ignored, None, &mut observed);

@@ -6,7 +6,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use anneal_provider::{Diagnostic, Failure, PropertyPath, Values};
+use anneal_provider::{Diagnostic, Failure, PropertyPath, Values, physical_name};
 use async_trait::async_trait;
 use serde_json::{Value, json};
 
@@ -142,6 +142,15 @@ impl ResourceType for Container {
 
     async fn read(&self, call: &Call<'_>, id: &str) -> Result<Option<Value>, Failure> {
         super::read(call, CONTAINERS, id).await
+    }
+
+    async fn tagged_objects(
+        &self,
+        call: &Call<'_>,
+        _properties: Option<&Values>,
+    ) -> Result<Vec<Value>, Failure> {
+        // A container has no tag. Only its generated name identifies the owner.
+        super::list(call, CONTAINERS, Some(&physical_name(call.ctx))).await
     }
 
     async fn find(

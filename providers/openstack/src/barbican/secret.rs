@@ -195,6 +195,24 @@ impl ResourceType for Secret {
         }
     }
 
+    async fn tagged_objects(
+        &self,
+        call: &Call<'_>,
+        properties: Option<&Values>,
+    ) -> Result<Vec<Value>, Failure> {
+        let name = super::name(call, properties.unwrap_or(&Values::new()));
+        let mut tagged = Vec::new();
+        for secret in super::list(call, SECRETS, Some(&name)).await? {
+            let secret = with_metadata(call, secret).await?;
+            let is_own = match DESCRIPTOR.tag.instance_on(&secret) {
+                Some(owner) => owner == call.ctx.instance_id,
+                None => name == physical_name(call.ctx),
+            };
+            tagged.extend(is_own.then_some(secret));
+        }
+        Ok(tagged)
+    }
+
     async fn find(
         &self,
         call: &Call<'_>,

@@ -400,6 +400,7 @@ impl Cloud {
     ) -> Result<reqwest::RequestBuilder, Failure> {
         let url = self.session.url(request.service, &request.path)?;
         let mut builder = (connection.http.request(request.method.clone(), url))
+            .timeout(self.session.request_timeout)
             .header(TOKEN_HEADER, &connection.token)
             .header(ACCEPT, "application/json");
         if let Some(version) = request.version {

@@ -11,12 +11,12 @@ use std::time::{Duration, Instant};
 use anneal_provider::{Failure, FailureClass, Sandbox};
 use serde_json::Value;
 
-use crate::cloud::Service;
 use crate::cloud::auth::Connection;
 use crate::cloud::catalog::{Catalog, Deployment};
 use crate::cloud::config::settings::{REGION, Settings};
 use crate::cloud::config::{self, CloudEntry, Environment};
 use crate::cloud::login::Logins;
+use crate::cloud::{Service, transport};
 
 /// When a session's endpoints seem outdated, the session is replaced by logging in again. The
 /// session must be at least this old, so that an outage does not cause a flood of logins.
@@ -49,6 +49,8 @@ pub(crate) struct Session {
     pub(crate) catalog: Catalog,
     /// The region named by the configuration, if any.
     pub(crate) configured_region: Option<String>,
+    /// The timeout of each request to a service.
+    pub(crate) request_timeout: Duration,
     credentials: Credentials,
     /// The connection with the newest token.
     connection: Mutex<Arc<Connection>>,
@@ -64,6 +66,7 @@ impl Session {
         Ok(Self {
             catalog,
             configured_region: settings.get(REGION).map(str::to_owned),
+            request_timeout: transport::request_timeout(&settings).map_err(Failure::refused)?,
             credentials,
             connection: Mutex::new(Arc::new(connection)),
             renewal: tokio::sync::Mutex::default(),

@@ -12,8 +12,8 @@ use reqwest::{Certificate, Client, Identity, Request, RequestBuilder, Response};
 use crate::cloud::config::settings::Settings;
 use crate::cloud::error_chain;
 
-/// Timeout of one HTTP request. A busy service can take much longer than an interactive client
-/// would wait.
+/// Timeout of one HTTP request, unless `api_timeout` is set. A busy service can take much longer
+/// than an interactive client would wait.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(120);
 /// Timeout for establishing a connection. If this timeout expires, the request was never sent, so
 /// it cannot have had any effect.
@@ -32,6 +32,18 @@ const PEM_PREFIX: &str = "-----BEGIN ";
 pub(crate) fn local_file_setting(settings: &Settings) -> Option<&'static str> {
     let is_path = |key: &&str| settings.get(key).is_some_and(|value| !is_pem(value));
     ["cacert", "cert", "key"].into_iter().find(is_path)
+}
+
+/// Returns the timeout of a request to a service, which the setting `api_timeout` gives in seconds.
+pub(crate) fn request_timeout(settings: &Settings) -> Result<Duration, String> {
+    let Some(seconds) = settings.get("api_timeout") else {
+        return Ok(REQUEST_TIMEOUT);
+    };
+    let timeout = seconds.parse().ok();
+    let timeout = timeout.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok());
+    timeout.filter(|timeout| !timeout.is_zero()).ok_or_else(|| {
+        format!("`api_timeout` must be a positive number of seconds, but is `{seconds}`")
+    })
 }
 
 /// Creates a client that trusts the system's certificate authorities and those in `cacert`, and

@@ -196,8 +196,10 @@ impl ResourceType for Server {
         id: &str,
         record: Option<&ObjectRecord>,
     ) -> Result<(), Failure> {
-        let volumes = record.map(termination::protected).unwrap_or_default();
-        termination::preserve(call, id, &volumes).await?;
+        if let Some(record) = record {
+            let volumes = termination::protected(call, record).await?;
+            termination::preserve(call, id, &volumes).await?;
+        }
         let request = ServiceRequest::delete(Service::Compute, SERVERS.object_path(id));
         call.cloud
             .execute(call.ctx, request)

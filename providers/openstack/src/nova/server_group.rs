@@ -93,8 +93,8 @@ impl ResourceType for ServerGroup {
         {
             // The request's outcome is unknown, and server groups have no ownership tag to search
             // for. List the matching groups again. If exactly one is new, assume that this request
-            // created that group.
-            let now = candidate_ids(call, properties).await?;
+            // created that group. If the listing fails, the outcome stays unknown.
+            let now = candidate_ids(call, properties).await.unwrap_or_default();
             if let [only] = &now
                 .iter()
                 .filter(|id| !before.contains(id))
@@ -104,6 +104,19 @@ impl ResourceType for ServerGroup {
             }
         }
         Ok(created?["server_group"].take())
+    }
+
+    async fn tagged_objects(
+        &self,
+        call: &Call<'_>,
+        properties: Option<&Values>,
+    ) -> Result<Vec<Value>, Failure> {
+        // A server group has no tag. Only its generated name identifies the owner.
+        let Some(properties) = properties.filter(|given| !given.contains_key("name")) else {
+            return Ok(Vec::new());
+        };
+        let ids = candidate_ids(call, properties).await?;
+        Ok(ids.iter().map(|id| json!({ "id": id })).collect())
     }
 
     async fn find(

@@ -2,21 +2,23 @@
 //! created for the server are not protected.
 //!
 //! Nova deletes a volume if its attachment has the `delete_on_termination` flag. That is a risk in
-//! two cases: the flag may differ from the template, and Nova acts on the flag even if the server
-//! failed to boot.
+//! three cases: the flag may differ from the template, Nova acts on the flag even if the server
+//! failed to boot, and the volume may belong to another resource.
 
 use anneal_provider::value::as_boolean;
-use anneal_provider::{Failure, Values};
+use anneal_provider::{Failure, ObjectClaim, Values};
 use http::StatusCode;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
 use super::SERVERS;
 use super::block_device::disks;
+use crate::cinder::VOLUMES;
 use crate::cloud::Service;
 use crate::cloud::exchange::ServiceRequest;
 use crate::cloud::find::{ReferenceKind, is_uuid};
 use crate::object::compare::if_resolved;
+use crate::object::tag::TagLocation;
 use crate::object::{Call, ObjectRecord};
 
 /// First Nova microversion that reports `delete_on_termination` for a server's volumes.
@@ -56,26 +58,81 @@ pub(super) fn record(properties: &Values) -> Value {
 }
 
 /// Returns the pre-existing volumes that must survive the server's deletion. Normally, these are
-/// the volumes declared without `delete_on_termination`. If the server's creation failed, all
-/// pre-existing volumes must survive.
-pub(super) fn protected(record: &ObjectRecord) -> Vec<DeclaredVolume> {
-    let mut volumes = record.previous.as_ref().map(declared).unwrap_or_default();
-    if record.whole {
-        volumes.retain(|volume| !volume.delete_on_termination);
-    } else if let Ok(recorded) = Vec::<DeclaredVolume>::deserialize(&record.own[KEY]) {
+/// the volumes declared without `delete_on_termination`, and those of other resources. If the
+/// server's creation failed, all pre-existing volumes must survive.
+pub(super) async fn protected(
+    call: &Call<'_>,
+    record: &ObjectRecord,
+) -> Result<Vec<DeclaredVolume>, Failure> {
+    let mut volumes = Vec::new();
+    for volume in record.previous.as_ref().map(declared).unwrap_or_default() {
+        if !record.whole || !volume.delete_on_termination || is_managed(call, &volume).await? {
+            volumes.push(volume);
+        }
+    }
+    if !record.whole
+        && let Ok(recorded) = Vec::<DeclaredVolume>::deserialize(&record.own[KEY])
+    {
         volumes.extend(recorded);
     }
-    volumes
+    Ok(volumes)
 }
 
-/// Clears `delete_on_termination` on the attachments of these volumes.
+/// Returns whether the volume belongs to a resource of its own. Only the deletion of that resource
+/// may destroy the volume, so that plans, consent, `protect` and `deletion_policy` all apply.
+async fn is_managed(call: &Call<'_>, volume: &DeclaredVolume) -> Result<bool, Failure> {
+    let resolved = call
+        .cloud
+        .resolve_name(ReferenceKind::Volume, &volume.reference);
+    let Some(id) = if_resolved(resolved.await)? else {
+        // The volume may have been renamed, so its owner is unknown.
+        return Ok(true);
+    };
+    Ok(match call.ctx.claim_on("OS::Cinder::Volume", &id) {
+        // The volume is about to be deleted anyway. Leave the flag set, because an old Nova cannot
+        // clear it.
+        ObjectClaim::Released => false,
+        // A tag shows that the volume was retained, or belongs to another cluster.
+        ObjectClaim::Unclaimed => {
+            let found = call.cloud.read(&VOLUMES, &id).await?;
+            found.is_some_and(|found| TagLocation::Metadata.instance_on(&found).is_some())
+        }
+        _ => true,
+    })
+}
+
+/// Clears `delete_on_termination` on the attachments of these volumes. Fails unless Nova then
+/// reports that it would keep all of the volumes.
 pub(super) async fn preserve(
     call: &Call<'_>,
     server: &str,
     volumes: &[DeclaredVolume],
 ) -> Result<(), Failure> {
-    if volumes.is_empty() {
+    let at_risk = volumes_at_risk(call, server, volumes).await?;
+    if at_risk.is_empty() {
         return Ok(());
+    }
+    for volume in at_risk {
+        clear_flag(call, server, &volume).await?;
+    }
+    match volumes_at_risk(call, server, volumes).await?.first() {
+        Some(volume) => Err(would_delete(
+            server,
+            volume,
+            "the change had no visible effect",
+        )),
+        None => Ok(()),
+    }
+}
+
+/// Returns the IDs of those `volumes` that Nova may delete together with the server.
+async fn volumes_at_risk(
+    call: &Call<'_>,
+    server: &str,
+    volumes: &[DeclaredVolume],
+) -> Result<Vec<String>, Failure> {
+    if volumes.is_empty() {
+        return Ok(Vec::new());
     }
     let request = ServiceRequest::get(Service::Compute, SERVERS.object_path(server))
         .with_version(REPORTED_FLAGS);
@@ -85,7 +142,7 @@ pub(super) async fn preserve(
         .await?
         .into_optional_body()?
     else {
-        return Ok(());
+        return Ok(Vec::new());
     };
     let attached = response["server"]["os-extended-volumes:volumes_attached"].as_array();
     let mut at_risk = Vec::new();
@@ -113,10 +170,7 @@ pub(super) async fn preserve(
     }
     at_risk.sort();
     at_risk.dedup();
-    for volume in at_risk {
-        clear_flag(call, server, &volume).await?;
-    }
-    Ok(())
+    Ok(at_risk)
 }
 
 async fn clear_flag(call: &Call<'_>, server: &str, volume: &str) -> Result<(), Failure> {
@@ -130,12 +184,15 @@ async fn clear_flag(call: &Call<'_>, server: &str, volume: &str) -> Result<(), F
         response.status,
         StatusCode::NOT_ACCEPTABLE | StatusCode::FORBIDDEN
     ) {
-        return Err(Failure::refused(format!(
-            "server {server} was not deleted, because Nova would also delete volume {volume} and \
-             refuses to clear `delete_on_termination` ({}). If the volume is no longer needed, \
-             delete the server with `openstack server delete`, then retry",
-            response.message()
-        )));
+        return Err(would_delete(server, volume, &response.message()));
     }
     response.into_optional_body().map(drop)
+}
+
+fn would_delete(server: &str, volume: &str, cause: &str) -> Failure {
+    Failure::refused(format!(
+        "server {server} was not deleted, because Nova would also delete volume {volume} and \
+         refuses to clear `delete_on_termination` ({cause}). If the volume is no longer needed, \
+         delete the server with `openstack server delete`, then retry"
+    ))
 }

@@ -177,9 +177,12 @@ pub(crate) async fn read_live(
     kind: &dyn ResourceType,
     id: &str,
 ) -> Result<Option<Value>, Failure> {
-    let is_live =
-        |object: &Value| object["status"] != "DELETED" && object["status"] != "SOFT_DELETED";
     Ok(kind.read(call, id).await?.filter(is_live))
+}
+
+/// Returns `false` for an object that the service still reports after its deletion.
+pub(crate) fn is_live(object: &Value) -> bool {
+    object["status"] != "DELETED" && object["status"] != "SOFT_DELETED"
 }
 
 /// Force-deletes a soft-deleted server. Until then the server holds its ports and volumes, which

@@ -10,6 +10,7 @@ use serde_json::{Value, json};
 use crate::cloud::Service;
 use crate::cloud::exchange::{ServiceRequest, url_encode};
 use crate::object::descriptor::{TypeDescriptor, is_labelled};
+use crate::object::status::is_live;
 use crate::object::{Call, ResourceType};
 
 /// Where a resource type stores its ownership tag.
@@ -139,13 +140,47 @@ pub(crate) async fn find<T: ResourceType + ?Sized>(
         let objects = call.cloud.list_all(&descriptor.collection, "").await?;
         return find_owned(kind, call, properties, &objects).await;
     }
+    let objects = list_candidates(descriptor, call, properties).await?;
+    find_owned(kind, call, properties, &objects).await
+}
+
+/// Lists the objects of a top-level collection that carry this instance's tag.
+pub(crate) async fn list_tagged(
+    descriptor: &TypeDescriptor,
+    call: &Call<'_>,
+    properties: Option<&Values>,
+) -> Result<Vec<Value>, Failure> {
+    use Service::{Alarming, Dns, Identity, ObjectStore};
+    // These services reject a second object with the same name.
+    let has_unique_names = matches!(
+        descriptor.collection.service,
+        Alarming | Dns | Identity | ObjectStore
+    );
+    let is_untagged = matches!(
+        descriptor.tag,
+        TagLocation::UniqueFields(_) | TagLocation::None
+    );
+    if has_unique_names || is_untagged {
+        return Ok(Vec::new());
+    }
+    let mut objects = list_candidates(descriptor, call, properties).await?;
+    objects.retain(|object| descriptor.tag.is_on(call.ctx, object) && is_live(object));
+    Ok(objects)
+}
+
+/// Lists a part of the collection that includes this instance's object, if the object exists.
+async fn list_candidates(
+    descriptor: &TypeDescriptor,
+    call: &Call<'_>,
+    properties: Option<&Values>,
+) -> Result<Vec<Value>, Failure> {
     let (query, is_conclusive) = probe_query(descriptor, call, properties);
     let is_own = |object: &Value| descriptor.tag.is_on(call.ctx, object);
     let mut objects = call.cloud.list_all(&descriptor.collection, &query).await?;
     if !is_conclusive && !objects.iter().any(is_own) {
         objects = call.cloud.list_all(&descriptor.collection, "").await?;
     }
-    find_owned(kind, call, properties, &objects).await
+    Ok(objects)
 }
 
 /// Returns `(query, is_exhaustive)`. The query is the narrowest list filter for finding the object

@@ -75,7 +75,9 @@ impl ResourceType for SignalHandle {
             (KEY_HEADER.to_owned(), key),
             ("x-versions-location".to_owned(), name.clone()),
         ];
-        with_endpoint(call, super::create_container(call, &name, headers).await?)
+        let container = super::create_container(call, &name, headers).await?;
+        with_endpoint(call, container)
+            .map_err(|failure| Failure::unknown_outcome(failure.class, failure.message))
     }
 
     async fn delete(

@@ -255,3 +255,22 @@ async fn naming_the_router_of_routes_by_name_keeps_the_routes() {
     }
     fixtures.clear().await;
 }
+
+#[tokio::test]
+async fn a_server_is_not_deleted_while_nova_would_take_a_managed_volume() {
+    let cloud = Cloud::start().await;
+    let Some(fake) = &cloud.fake else {
+        return;
+    };
+    let root = root_volume(&cloud, "").await;
+    let vm = Resource::create(&cloud, "vm", SERVER, booted_from(&root.id(), true)).await;
+    // Nova rejects the change of the flag (406), or ignores the change (202).
+    for status in [406, 202] {
+        fake.fault(Fault::on("compute", "PUT", "attachments/").responds(status, json!({})));
+        let failure = vm.try_delete().await.expect_err("the flag is still set");
+        assert!(failure.message.contains(&root.id()), "{failure}");
+        fake.clear_faults();
+    }
+    vm.delete().await;
+    assert_eq!(root.attribute("status").await, "available");
+}

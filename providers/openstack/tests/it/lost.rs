@@ -1,9 +1,13 @@
 //! Tests that an object whose create response was lost is found again and not duplicated. Faults
 //! can only be injected into the fake cloud.
 
-use crate::support::{Cloud, done, found, values};
+use std::time::Duration;
+
+use crate::support::{Cloud, done, found, prior, values};
 use anneal_openstack_fake::Fault;
-use anneal_provider::{FailureEffect, LookUpRequest, Observed, Provider};
+use anneal_provider::{
+    Duplicate, FailureEffect, LookUpRequest, Observed, Prior, Provider, ReadRequest,
+};
 use serde_json::{Value, json};
 
 /// Returns the test cases: a resource type, its properties, and the fault that drops its create
@@ -219,4 +223,94 @@ async fn session_renews_expired_token() {
         cloud.delete(name, "OS::Neutron::Net", &created).await;
     }
     found(cloud.read("before", "OS::Neutron::Net", &before).await);
+}
+
+#[tokio::test]
+async fn repeated_create_is_listed_as_a_duplicate() {
+    let cloud = Cloud::start().await;
+    if cloud.fake.is_none() {
+        return;
+    }
+    let cases = cases()
+        .into_iter()
+        .map(|(type_name, properties, _)| (type_name, properties));
+    // Key pair names are unique.
+    let cases = cases.filter(|(type_name, _)| *type_name != "OS::Nova::KeyPair");
+    let cases = cases.chain([("OS::Nova::ServerGroup", json!({}))]);
+    for (number, (type_name, properties)) in cases.enumerate() {
+        let name = format!("twice-{number}");
+        cloud.create("other", type_name, &properties).await;
+        let late = cloud.create(&name, type_name, &properties).await;
+        let own = cloud.create(&name, type_name, &properties).await;
+        let (ctx, properties) = (cloud.call(&name), values(&properties));
+        let request = ReadRequest {
+            type_name,
+            prior: Prior {
+                properties: Some(&properties),
+                ..prior(&own)
+            },
+            aim: None,
+        };
+        let expected = Duplicate {
+            physical_id: late.physical_id.clone(),
+            is_proven: true,
+        };
+        let duplicates = cloud.provider.duplicates(&ctx, request).await;
+        assert_eq!(duplicates, Ok(vec![expected]), "{type_name}");
+        cloud.delete(&name, type_name, &late).await;
+        let duplicates = cloud.provider.duplicates(&ctx, request).await;
+        assert_eq!(duplicates, Ok(Vec::new()), "{type_name}");
+    }
+}
+
+#[tokio::test]
+async fn request_timeout_follows_api_timeout() {
+    let cloud = Cloud::start().await;
+    let timeout = async |setting: Value| {
+        let mut ctx = cloud.call("net");
+        std::sync::Arc::make_mut(&mut ctx.config)["api_timeout"] = setting;
+        let request = ReadRequest {
+            type_name: "OS::Neutron::Net",
+            prior: Prior::default(),
+            aim: None,
+        };
+        cloud.provider.request_timeout(&ctx, request).await
+    };
+    assert_eq!(timeout(Value::Null).await, Ok(Duration::from_secs(120)));
+    assert_eq!(timeout(json!(7)).await, Ok(Duration::from_secs(7)));
+    let failure = timeout(json!("soon"))
+        .await
+        .expect_err("an invalid timeout");
+    assert!(failure.message.contains("`api_timeout`"), "{failure}");
+}
+
+#[tokio::test]
+async fn lost_server_group_stays_unknown_if_the_search_fails() {
+    let cloud = Cloud::start().await;
+    let Some(fake) = &cloud.fake else {
+        return;
+    };
+    let groups = |method| Fault::on("compute", method, "/os-server-groups$");
+    fake.fault(
+        groups("POST")
+            .delayed(Duration::from_millis(500))
+            .fail_after(504),
+    );
+    // The create lists the groups before and after its request. Fail only the second listing.
+    let fail_second_listing = async {
+        let is_listed = || {
+            fake.journal()
+                .iter()
+                .any(|call| call.path.ends_with("/os-server-groups"))
+        };
+        while !is_listed() {
+            tokio::task::yield_now().await;
+        }
+        fake.fault(groups("GET").refused(500));
+    };
+    let properties = json!({});
+    let create = cloud.try_create("group", "OS::Nova::ServerGroup", &properties);
+    let (created, ()) = tokio::join!(create, fail_second_listing);
+    let failure = created.expect_err("the response is lost");
+    assert_eq!(failure.verdict, FailureEffect::Unknown, "{failure}");
 }

@@ -104,7 +104,14 @@ impl HttpProvider {
         };
         let items = match body.pointer(&spec.find_items) {
             _ if !finder.lists => std::slice::from_ref(&body),
-            None | Some(Value::Null) => &[][..],
+            None => {
+                return Err(Failure::cannot_tell(format!(
+                    "the response to `find` has no value at {}, so it does not show whether the \
+                     object exists; correct `find.items`, or run `anneal resource resolve`",
+                    spec.find_items
+                )));
+            }
+            Some(Value::Null) => &[][..],
             Some(Value::Array(items)) => items,
             Some(item) => std::slice::from_ref(item),
         };

@@ -5,11 +5,11 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use crate::support::{
-    Call, Host, create, delete, expect_done, expect_present, failed_probe, probe, values,
+    Call, Host, create, delete, expect_done, expect_present, failed_probe, prior, probe, values,
 };
 use anneal_provider::{
     ActionKind, Aim, Applied, FailureEffect, HttpProvider, ImportRequest, LookUpRequest, Observed,
-    Provider, Values,
+    Provider, ReadRequest, Values,
 };
 use axum::body::Bytes;
 use axum::extract::State;
@@ -483,4 +483,45 @@ async fn new_cluster_adopts_object_by_path_or_matching_fields() {
     }
     let failure = leftover(&call, &all[1]).await.unwrap_err();
     assert!(failure.message.contains("one, two"), "{failure}");
+}
+
+#[tokio::test]
+async fn items_pointer_that_does_not_match_is_not_absence() {
+    let (host, provider, (url, _site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let wanted = named(
+        &url,
+        json!({"find": {"path": "?name=web", "items": "/results"}}),
+    );
+    let failure = failed_probe(&provider, &host.call("1", 1), HTTP, lost_create(&wanted)).await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
+    assert!(failure.message.contains("`find.items`"), "{failure}");
+}
+
+#[tokio::test]
+async fn only_the_tag_in_an_object_proves_a_duplicate() {
+    let (host, provider, (url, site)) = (Host::new(), HttpProvider::default(), serve().await);
+    let call = host.call("1", 1);
+    let body = json!({"name": "web", "owner": "{instance}"});
+    // The service ignores the header, and so also returns the objects of other owners.
+    let find = json!({"path": "?name=web", "headers": {"X-Owner": "{instance}"}});
+    let wanted = named(&url, json!({"body": body, "find": find}));
+    let own = expect_done(create(&provider, &call, HTTP, &wanted).await);
+    expect_done(create(&provider, &call, HTTP, &wanted).await);
+    expect_done(create(&provider, &host.call("2", 1), HTTP, &wanted).await);
+    let untagged = json!({"id": "4", "name": "web"});
+    site.lock()
+        .unwrap()
+        .objects
+        .insert("/things/4".to_owned(), untagged);
+
+    let request = ReadRequest {
+        type_name: HTTP,
+        prior: prior(&own),
+        aim: None,
+    };
+    let duplicates = provider.duplicates(&call.ctx, request).await.unwrap();
+    let duplicates: Vec<_> = (duplicates.iter())
+        .map(|duplicate| (duplicate.physical_id.as_str(), duplicate.is_proven))
+        .collect();
+    assert_eq!(duplicates, [("2", true), ("4", false)]);
 }

@@ -183,6 +183,36 @@ async fn a_boot_volume_is_never_deleted_by_a_replacement() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn a_removed_server_leaves_the_volumes_of_other_resources() {
+    let cloud = OpenStack::fake().await.expect("a cloud");
+    let stack = Stack::new(&cloud, "kept");
+    let body = json!({ "volume": { "size": 1 } });
+    let external = cloud.request(Method::POST, &ServiceType::BlockStorage, "volumes", body);
+    let external = external.await.expect("a volume")["volume"]["id"].take();
+    let mut volumes = json!({
+        "root": resource("Cinder::Volume", json!({ "size": 1, "image": "tiny" })),
+        "data": resource("Cinder::Volume", json!({ "size": 1 })),
+        "external": { "type": "OS::Cinder::Volume", "external_id": external },
+    });
+    volumes["root"]["protect"] = json!(true);
+    let disks = [("root", 0), ("data", -1), ("external", -1)].map(|(name, boot_index)| {
+        json!({ "volume_id": reference(name), "boot_index": boot_index, "delete_on_termination": true })
+    });
+    let vm = json!({ "flavor": "m1.nano", "networks": [{ "network": "private" }], "block_device_mapping_v2": disks });
+    let mut resources = volumes.clone();
+    resources["vm"] = resource("Nova::Server", vm);
+    stack.converge(&resources, &[]);
+    let external = external.as_str().expect("an id").to_owned();
+    let ids = [stack.id("root"), stack.id("data"), external];
+
+    stack.converge(&volumes, &["--yes"]);
+    for id in ids {
+        let volume = get(&cloud, ServiceType::BlockStorage, format!("volumes/{id}")).await;
+        assert_eq!(volume["volume"]["status"], "available", "{volume}");
+    }
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn up_adopt_recovers_a_whole_stack_after_a_lost_cluster() {
     let cloud = OpenStack::for_tests().await.expect("a cloud");
     let lost = Stack::new(&cloud, "adopt");

@@ -15,7 +15,7 @@ use crate::execute::preflight::{ChunkProgress, DeclineReason};
 
 impl ProviderRequest {
     /// Loads the available values that the definition references.
-    fn values(
+    pub(super) fn values(
         &self,
         rows: &Rows<'_>,
         progress: &ChunkProgress,

@@ -60,8 +60,9 @@ const SCOPE_KEYS: [&str; 8] = [
 
 /// Connection settings for which an `OS_*` variable overrides `clouds.yaml`. The same applies to
 /// `IDENTITY_KEYS` and `SCOPE_KEYS`.
-const CONNECTION_KEYS: [&str; 6] = [
+const CONNECTION_KEYS: [&str; 7] = [
     REGION,
+    "api_timeout",
     "interface",
     "cacert",
     "cert",

@@ -158,13 +158,17 @@ impl<'a> Resource<'a> {
         self.cloud.provider.hand_over(&self.ctx, request).await
     }
 
-    pub(crate) async fn delete(self) {
+    pub(crate) async fn try_delete(&self) -> Result<Applied, Failure> {
         let request = ApplyRequest::Delete {
             type_name: self.type_name,
             prior: self.prior(),
             half_made: false,
         };
-        let deleted = self.cloud.provider.apply(&self.ctx, request).await;
+        self.cloud.provider.apply(&self.ctx, request).await
+    }
+
+    pub(crate) async fn delete(self) {
+        let deleted = self.try_delete().await;
         assert_eq!(deleted, Ok(Applied::Deleted), "{}", self.type_name);
     }
 }

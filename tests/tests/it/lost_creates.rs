@@ -1,0 +1,107 @@
+//! Tests that a create with an unknown outcome neither duplicates nor leaks its object.
+
+use anneal_tests::{Cluster, TEST_TIMEOUT, eventually};
+use axum::http::StatusCode;
+use serde_json::{Value, json};
+
+use crate::rest_service::{RestService, write_template};
+
+/// Returns a resource whose object can be found by its ownership tag.
+fn tagged(service: &RestService, timeout_seconds: u64) -> Value {
+    let properties = json!({
+        "body": {"name": "db", "owner": "{instance}"},
+        "find": {"path": "?owner={instance}"},
+        "timeout_seconds": timeout_seconds,
+    });
+    json!({"db": service.resource("items", "db", properties)})
+}
+
+fn submit(cluster: &Cluster, resources: &Value) {
+    let file = write_template(cluster, "shop", resources);
+    cluster
+        .anneal()
+        .ok(&["stack", "create", "shop", "-f", &file]);
+}
+
+fn wait_for_event(cluster: &Cluster, text: &str) {
+    eventually(text, TEST_TIMEOUT, || {
+        let events = cluster.anneal().ok(&["stack", "events", "shop"]).out;
+        events.contains(text).then_some(()).ok_or(events)
+    });
+}
+
+fn wait_until_converged(cluster: &Cluster) {
+    eventually("the stack converges", TEST_TIMEOUT, || {
+        let stack = cluster.anneal().json(&["stack", "show", "shop"])?;
+        (stack["status"] == "converged")
+            .then_some(())
+            .ok_or(stack.to_string())
+    });
+}
+
+#[test]
+fn create_that_completes_within_its_timeout_is_not_repeated() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    service.fail_next_create(StatusCode::GATEWAY_TIMEOUT);
+    submit(&cluster, &tagged(&service, 3600));
+    wait_for_event(&cluster, "may still complete");
+    service.complete_failed_create("items", 7);
+    wait_until_converged(&cluster);
+    assert_eq!(service.names(), ["db"]);
+}
+
+#[test]
+fn refused_create_is_repeated_without_waiting_for_its_timeout() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    service.fail_next_create(StatusCode::CONFLICT);
+    submit(&cluster, &tagged(&service, 3600));
+    wait_until_converged(&cluster);
+    assert_eq!(service.names(), ["db"]);
+}
+
+#[test]
+fn duplicate_that_appears_after_the_timeout_is_reported_and_deleted() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    service.fail_next_create(StatusCode::GATEWAY_TIMEOUT);
+    submit(&cluster, &tagged(&service, 2));
+    wait_until_converged(&cluster);
+    service.complete_failed_create("items", 7042);
+    service.edit("/items/9", |object| {
+        *object = json!({"id": 9, "name": "theirs", "owner": "someone"});
+    });
+
+    let check = cluster.anneal().run(&["stack", "check", "shop"]);
+    let output = format!("{}{}", check.out, check.err);
+    assert!(
+        output.contains("duplicates") && output.contains("7042"),
+        "{output}"
+    );
+    assert_eq!(service.names(), ["db", "db", "theirs"]);
+    cluster.anneal().ok(&["stack", "delete", "shop", "--wait"]);
+    assert_eq!(service.names(), ["theirs"]);
+}
+
+#[test]
+fn object_that_was_resolved_as_present_is_deleted_as_declared() {
+    let (cluster, service) = (Cluster::start(1, &[]), RestService::start());
+    let url = json!({"value": format!("{}/items", service.url)});
+    service.fail_next_create(StatusCode::GATEWAY_TIMEOUT);
+    let resources = json!({
+        "url": {"type": "OS::Heat::Value", "properties": url},
+        "db": service.resource("items", "db", json!({"url": {"get_attr": ["url", "value"]}})),
+    });
+    submit(&cluster, &resources);
+    wait_for_event(&cluster, "cannot determine the outcome");
+    service.complete_failed_create("items", 7);
+
+    let anneal = cluster.anneal();
+    anneal.ok(&["stack", "delete", "shop"]);
+    anneal.ok(&["resource", "resolve", "shop", "db", "--present=7"]);
+    eventually("the object is deleted", TEST_TIMEOUT, || {
+        service
+            .names()
+            .is_empty()
+            .then_some(())
+            .ok_or_else(|| anneal.run(&["stack", "explain", "shop"]).out)
+    });
+}
