@@ -129,6 +129,7 @@ impl Benchmark {
                 stack,
                 set: items.by_ref().take(PART_SIZE).collect(),
                 remove: Vec::new(),
+                plan: Vec::new(),
             }));
             parts += 1;
         }

@@ -247,7 +247,7 @@ pub enum Applied {
     /// Create only: an object with the same name exists and lacks this instance's ownership tag. No
     /// change was made.
     Conflict {
-        /// The physical id of the existing object.
+        /// The physical id of the existing object, or empty if the provider cannot tell.
         physical_id: String,
         /// A user-facing description of the conflict.
         message: String,

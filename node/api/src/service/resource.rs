@@ -594,6 +594,7 @@ mod tests {
                 stack: None,
                 set: vec![item("a", &[]), item("b", &["a"])],
                 remove: Vec::new(),
+                plan: Vec::new(),
             }),
             CommandKind::CommitStaged(CommitStaged {
                 stage: second,

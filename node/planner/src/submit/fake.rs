@@ -68,6 +68,7 @@ impl FakeStore {
                         .map_or_else(Box::default, |d| d.depends_on.clone().into()),
                     parameters_used: set.parameters_used.into(),
                     policy: definition.map(|it| Box::new(it.policy.clone())),
+                    had_no_object: false,
                 }),
                 traits: definition
                     .map(|definition| definition.traits)

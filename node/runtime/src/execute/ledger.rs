@@ -151,6 +151,7 @@ mod tests {
             physical_id: None,
             observed: ObservedState::Absent,
             revoked: false,
+            verify_only: false,
             cancel: false,
             superseded: false,
         }

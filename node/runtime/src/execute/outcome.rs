@@ -73,7 +73,7 @@ pub(crate) fn from_apply(
             message,
         }) => ActionResult::Conflict {
             message: masked(message, &used.secrets.texts).into(),
-            physical_id: Some(physical_id.into()),
+            physical_id: (!physical_id.is_empty()).then(|| physical_id.into()),
         },
         Err(failure) => from_failure(schema, &used.secrets, failure),
     }

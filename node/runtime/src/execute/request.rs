@@ -434,6 +434,12 @@ impl ProviderRequest {
         else {
             return applied;
         };
+        if physical_id.is_empty() {
+            return Applied::Conflict {
+                physical_id,
+                message,
+            };
+        }
         let (stack, resource) = (&self.snapshot.stack_name, &self.snapshot.assignment.name);
         Applied::Conflict {
             message: format!(

@@ -23,6 +23,7 @@ pub(crate) fn all() -> Vec<Sample<Command>> {
         .chain(access::commands())
         .chain(super::records::commands())
         .chain(consent::commands())
+        .chain(super::permits::commands())
         .map(|(name, kind)| {
             let stamp = Stamp {
                 state_ms: 11,
@@ -429,6 +430,7 @@ fn stage_part(stack: Option<StackId>) -> CommandKind {
         stack,
         set: vec![set_resource()],
         remove: vec!["old".into()],
+        plan: Vec::new(),
     })
 }
 

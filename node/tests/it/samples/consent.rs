@@ -124,6 +124,7 @@ fn instance(origin: Origin, hold: Hold) -> Row {
             deletion_admitted: true,
             failed_create: true,
             hold: Some(Box::new(hold)),
+            ..ConsentExtras::default()
         }),
     };
     let key = RowKey::Instance(InstanceId(5));

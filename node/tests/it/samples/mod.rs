@@ -6,6 +6,7 @@ pub(crate) mod commands;
 mod consent;
 pub(crate) mod entries;
 pub(crate) mod events;
+mod permits;
 mod records;
 pub(crate) mod rows;
 

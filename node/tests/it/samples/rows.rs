@@ -60,6 +60,7 @@ pub(crate) fn all() -> Vec<Sample<Row>> {
     all.extend(stacks());
     all.extend(outcomes());
     all.extend(consent::rows());
+    all.extend(super::permits::rows());
     all.extend(super::records::rows().into_iter().map(named));
     // This exhaustive match fails to compile when a row kind is added, as a reminder to add a
     // sample.
@@ -181,10 +182,12 @@ fn kinds() -> Vec<(&'static str, RowKey, RowValue)> {
     let staged = StagedRow {
         name: "web".into(),
         desired: Some(desired()),
+        plan: None,
     };
     let removed = StagedRow {
         name: "web".into(),
         desired: None,
+        plan: None,
     };
     let stage = StageRow {
         parts: 2,
@@ -390,6 +393,7 @@ fn desired() -> DesiredRow {
             depends_on: ["disk".into()].into(),
             parameters_used: ["size".into()].into(),
             policy: Some(policy().into()),
+            had_no_object: false,
         }),
     }
 }
@@ -401,6 +405,7 @@ pub(super) fn resource() -> ResourceRow {
         desired: Some(desired()),
         last_policy: Some(policy().into()),
         requires: [ResourceId(2), ResourceId(3)].into(),
+        grant: None,
         cause: None,
         extras: Sparse::new(ResourceExtras {
             replacing: Some(digest(8).into()),
@@ -669,6 +674,7 @@ pub(super) fn stack(stop: Option<StopReason>, deadline: Option<Deadline>) -> Sta
         last_action: None,
         abandoning: false,
         snapshots: Vec::new(),
+        permits: Default::default(),
         consent: Default::default(),
     }
 }

@@ -23,6 +23,9 @@ fn on_change(name: &str, spec: &HttpSpec) -> Option<OnChange> {
     }
 }
 
+/// The status with which an API refuses a name that is already in use.
+const NAME_CONFLICT: u16 = 409;
+
 impl HttpProvider {
     pub(super) async fn send(
         &self,
@@ -109,7 +112,16 @@ impl HttpProvider {
         if response.status == PRECONDITION_FAILED && spec.needs_precondition(create) {
             return self.after_failed_precondition(ctx, spec, create).await;
         }
-        Err(response.failure("create"))
+        let failure = response.failure("create");
+        if response.status == NAME_CONFLICT && failure.retry_after.is_none() {
+            // The response does not identify the object that has the name.
+            let (physical_id, message) = (String::new(), failure.message);
+            return Ok(Applied::Conflict {
+                physical_id,
+                message,
+            });
+        }
+        Err(failure)
     }
 
     pub(super) async fn update(
