@@ -1,5 +1,6 @@
 //! Identifier types. Each numeric id is a newtype, so ids of different kinds cannot be mixed up.
 
+use anneal_collections::Key;
 use std::fmt;
 use std::sync::Arc;
 
@@ -43,6 +44,26 @@ number!(
     /// change.
     Revision
 );
+
+impl Key for ResourceId {
+    fn number(self) -> u64 {
+        self.0
+    }
+
+    fn from_number(number: u64) -> Self {
+        ResourceId(number)
+    }
+}
+
+impl Key for InstanceId {
+    fn number(self) -> u64 {
+        self.0
+    }
+
+    fn from_number(number: u64) -> Self {
+        InstanceId(number)
+    }
+}
 
 /// Signals sent to a stack are stored under a pseudo instance id: the stack id with this bit set.
 /// Ids of real instances never grow large enough to use the bit.

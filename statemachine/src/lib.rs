@@ -46,7 +46,6 @@ mod permit;
 pub mod record;
 pub mod row;
 mod rules;
-mod sparse;
 mod state;
 pub mod view;
 mod wait;

@@ -17,7 +17,7 @@ mod permit;
 mod stack;
 
 pub use crate::action::Action;
-pub use crate::sparse::{SharedDefault, Sparse};
+pub use anneal_collections::{SharedDefault, Sparse};
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
 pub use consent::{
@@ -44,7 +44,7 @@ use crate::id::{
 };
 use crate::record::{Record, RecordKey};
 use crate::row::outcome::Outcome;
-use crate::sparse::sparse_fields;
+use anneal_collections::sparse_fields;
 use bytes::Bytes;
 
 /// A write or deletion of a row.

@@ -5,7 +5,7 @@
 use crate::command::PlannedStep;
 use crate::digest::Digest;
 use crate::id::{InstanceId, Text};
-use crate::sparse::{SharedDefault, Sparse, sparse_fields};
+use anneal_collections::{SharedDefault, Sparse, sparse_fields};
 use std::num::NonZeroU64;
 use std::sync::Arc;
 

@@ -4,7 +4,7 @@
 use crate::command::{Policy, TypeTraits};
 use crate::digest::Digest;
 use crate::id::{Revision, Text};
-use crate::sparse::{SharedDefault, Sparse, sparse_fields};
+use anneal_collections::{SharedDefault, Sparse, sparse_fields};
 use std::sync::LazyLock;
 
 /// The stored desired state of a resource.

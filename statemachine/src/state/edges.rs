@@ -3,7 +3,7 @@
 //! The rules look up dependents at every step. A single tree of all edges would cost several cache
 //! misses per lookup, so each dependency has its own set, which is found by id.
 
-use super::table::{Key, Table};
+use anneal_collections::{Key, Table};
 use std::collections::BTreeSet;
 use std::fmt;
 

@@ -3,8 +3,8 @@
 use crate::digest::Digest;
 use crate::id::Text;
 use crate::row::{Action, AssignmentRow, Hold, InstanceRow, ObservedState, Role};
-use crate::sparse::{SharedDefault, Sparse, sparse_fields};
 use crate::state::resource::{RetryState, Slot};
+use anneal_collections::{SharedDefault, Sparse, sparse_fields};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Instance {

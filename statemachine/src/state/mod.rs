@@ -4,7 +4,6 @@
 pub(crate) mod audit;
 pub(crate) mod blobs;
 mod declared;
-mod dense_map;
 pub(crate) mod displacement;
 mod edges;
 pub(crate) mod engine;
@@ -20,7 +19,6 @@ pub(crate) mod resource;
 pub(crate) mod schedule;
 mod signals;
 pub(crate) mod stack;
-mod table;
 mod tally;
 mod targets;
 pub(crate) mod work;
@@ -36,8 +34,8 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+pub(crate) use anneal_collections::{DenseMap, Table};
 pub(crate) use blobs::Catalogue;
-pub(crate) use dense_map::DenseMap;
 pub(crate) use engine::Engine;
 pub(crate) use instance::Instance;
 pub(crate) use physical_ids::PhysicalIdIndex;
@@ -45,7 +43,6 @@ pub(crate) use queue::Stage;
 pub(crate) use resource::{DependentRange, Resource, RetryState, Slot};
 pub(crate) use signals::Signals;
 pub(crate) use stack::Stack;
-pub(crate) use table::Table;
 pub(crate) use tally::{ChangeComparison, DeclaredCounts};
 
 /// The complete in-memory state. All maps are ordered, so iteration order is deterministic.

@@ -4,8 +4,8 @@ use crate::command::{ErrorClass, Policy, TypeTraits};
 use crate::digest::Digest;
 use crate::id::{InstanceId, ResourceId, Text};
 use crate::row::{DesiredRow, Predecessor, ResourceRow, RetryRow};
-use crate::sparse::{SharedDefault, Sparse, sparse_fields};
 use crate::state::phase::Phase;
+use anneal_collections::{SharedDefault, Sparse, sparse_fields};
 
 #[derive(Clone, Debug)]
 pub(crate) struct Resource {

@@ -1,5 +1,6 @@
 //! Integration tests for the state machine.
 
+mod digests;
 mod lease_model;
 mod many_dependents;
 mod member;

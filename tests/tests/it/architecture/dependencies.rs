@@ -13,7 +13,12 @@ const RULES: &[Rule] = &[
     ("anneal-proto", &[]),
     ("anneal-oidc", &[]),
     ("anneal-seal", &[]),
-    ("anneal-statemachine", &[]),
+    ("anneal-collections", &[]),
+    ("anneal-message", &[]),
+    (
+        "anneal-statemachine",
+        &["anneal-collections", "anneal-message"],
+    ),
     ("anneal-definition", &[]),
     ("anneal-yaql", &["anneal-definition"]),
     ("anneal-document", &["anneal-definition"]),

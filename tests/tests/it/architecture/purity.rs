@@ -3,10 +3,15 @@
 use super::assert_no_violations;
 use super::workspace::{self, without_test_module};
 
-const STATE_MACHINE: &str = "statemachine";
+const LANGUAGES: &str = "languages";
 
 /// Crates in or under these directories must be deterministic and free of I/O.
-const PURE_DIRECTORIES: [&str; 2] = [STATE_MACHINE, "languages"];
+const PURE_DIRECTORIES: [&str; 4] = [
+    "statemachine",
+    "common/collections",
+    "common/message",
+    LANGUAGES,
+];
 
 /// Strings that must not appear in the source of a deterministic crate, because they indicate the
 /// use of I/O, clocks, threads or randomness.
@@ -71,7 +76,7 @@ fn pure_crates_have_no_effects() {
         assert!(!sources.is_empty(), "{directory}/ contains no crate");
         for path in sources {
             let source = workspace::read(&path);
-            for (line, fragment) in impurities(&source, directory == STATE_MACHINE) {
+            for (line, fragment) in impurities(&source, directory != LANGUAGES) {
                 let path = path.display();
                 violations.push(format!(
                     "{path}:{line}: a pure crate must not use `{fragment}`"

@@ -60,6 +60,7 @@ impl<T: SharedDefault + fmt::Debug> fmt::Debug for Sparse<T> {
 
 /// Implements `Deref` from `$owner` to the `Sparse<$fields>` in `$owner.$field`. Code can then read
 /// `row.host` instead of `row.extras.host`, without knowing which fields are stored out of line.
+#[macro_export]
 macro_rules! sparse_fields {
     ($owner:ident . $field:ident : $fields:ty) => {
         impl std::ops::Deref for $owner {
@@ -72,7 +73,6 @@ macro_rules! sparse_fields {
         }
     };
 }
-pub(crate) use sparse_fields;
 
 #[cfg(test)]
 mod tests {

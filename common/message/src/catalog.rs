@@ -6,7 +6,7 @@
 
 use super::render::{and_more, duration, listing, plural, suffix};
 use super::{Argument, Category, CodeInfo, messages};
-use crate::id::Text;
+use crate::Text;
 
 messages! {
     Event {

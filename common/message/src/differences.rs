@@ -1,4 +1,4 @@
-//! The encoding of drifted properties in [`crate::command::DriftObservation::Changed`] and in drift
+//! The encoding of drifted properties in `DriftObservation::Changed` and in drift
 //! events.
 //!
 //! FROZEN: this format must not change, because stored events use it and the API decodes it into a

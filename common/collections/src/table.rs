@@ -6,40 +6,19 @@
 
 mod directory;
 
-use crate::id::{InstanceId, ResourceId};
 use directory::Directory;
 
 /// Maximum size of a page in bytes, chosen so that allocators waste no space.
 const PAGE_BYTES: usize = 16 << 10;
 
 /// A sequentially allocated id.
-pub(crate) trait Key: Copy {
+pub trait Key: Copy {
     fn number(self) -> u64;
     fn from_number(number: u64) -> Self;
 }
 
-impl Key for ResourceId {
-    fn number(self) -> u64 {
-        self.0
-    }
-
-    fn from_number(number: u64) -> Self {
-        ResourceId(number)
-    }
-}
-
-impl Key for InstanceId {
-    fn number(self) -> u64 {
-        self.0
-    }
-
-    fn from_number(number: u64) -> Self {
-        InstanceId(number)
-    }
-}
-
 #[derive(Clone, Debug)]
-pub(crate) struct Table<K, V> {
+pub struct Table<K, V> {
     pages: Directory<Page<V>>,
     ids: std::marker::PhantomData<K>,
 }
@@ -84,23 +63,23 @@ impl<K, V> Default for Table<K, V> {
 
 impl<K: Key, V> Table<K, V> {
     #[inline]
-    pub(crate) fn get(&self, id: &K) -> Option<&V> {
+    pub fn get(&self, id: &K) -> Option<&V> {
         let (page, slot) = Page::<V>::locate(*id);
         self.pages.get(page)?.slots[slot].as_ref()
     }
 
     #[inline]
-    pub(crate) fn get_mut(&mut self, id: &K) -> Option<&mut V> {
+    pub fn get_mut(&mut self, id: &K) -> Option<&mut V> {
         let (page, slot) = Page::<V>::locate(*id);
         self.pages.get_mut(page)?.slots[slot].as_mut()
     }
 
-    pub(crate) fn contains_key(&self, id: &K) -> bool {
+    pub fn contains_key(&self, id: &K) -> bool {
         self.get(id).is_some()
     }
 
     /// Inserts a value and returns the previous value, if any.
-    pub(crate) fn insert(&mut self, id: K, value: V) -> Option<V> {
+    pub fn insert(&mut self, id: K, value: V) -> Option<V> {
         let (page, slot) = Page::<V>::locate(id);
         let page = self.pages.get_or_insert_with(page, Page::new);
         let before = page.slots[slot].replace(value);
@@ -108,7 +87,7 @@ impl<K: Key, V> Table<K, V> {
         before
     }
 
-    pub(crate) fn remove(&mut self, id: &K) -> Option<V> {
+    pub fn remove(&mut self, id: &K) -> Option<V> {
         let (number, slot) = Page::<V>::locate(*id);
         let page = self.pages.get_mut(number)?;
         let before = page.slots[slot].take()?;
@@ -120,7 +99,7 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Iterates over the entries in id order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (K, &V)> {
+    pub fn iter(&self) -> impl Iterator<Item = (K, &V)> {
         self.pages.iter().flat_map(|(page, content)| {
             let slots = content.slots.iter().enumerate();
             slots.filter_map(move |(slot, value)| {
@@ -130,7 +109,7 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Iterates mutably over the entries in id order.
-    pub(crate) fn iter_mut(&mut self) -> impl Iterator<Item = (K, &mut V)> {
+    pub fn iter_mut(&mut self) -> impl Iterator<Item = (K, &mut V)> {
         self.pages.iter_mut().flat_map(|(page, content)| {
             let slots = content.slots.iter_mut().enumerate();
             slots.filter_map(move |(slot, value)| {
@@ -140,7 +119,7 @@ impl<K: Key, V> Table<K, V> {
     }
 
     /// Iterates over the ids in ascending order.
-    pub(crate) fn keys(&self) -> impl Iterator<Item = K> {
+    pub fn keys(&self) -> impl Iterator<Item = K> {
         self.iter().map(|(id, _)| id)
     }
 }
@@ -150,6 +129,19 @@ mod tests {
     use super::*;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
+
+    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+    struct Id(u64);
+
+    impl Key for Id {
+        fn number(self) -> u64 {
+            self.0
+        }
+
+        fn from_number(number: u64) -> Self {
+            Id(number)
+        }
+    }
 
     /// A value large enough that a page holds only a few entries.
     type Wide = [u8; 255];
@@ -174,21 +166,21 @@ mod tests {
     proptest! {
         #[test]
         fn table_behaves_like_btree_map(steps in prop::collection::vec(step(), 0..300)) {
-            let mut table = Table::<ResourceId, Wide>::default();
+            let mut table = Table::<Id, Wide>::default();
             let mut map = BTreeMap::new();
             for step in steps {
                 match step {
                     Step::Insert(id, value) => {
-                        let before = table.insert(ResourceId(id), value);
-                        prop_assert_eq!(before, map.insert(ResourceId(id), value));
+                        let before = table.insert(Id(id), value);
+                        prop_assert_eq!(before, map.insert(Id(id), value));
                     }
                     Step::Remove(id) => {
-                        let before = table.remove(&ResourceId(id));
-                        prop_assert_eq!(before, map.remove(&ResourceId(id)));
+                        let before = table.remove(&Id(id));
+                        prop_assert_eq!(before, map.remove(&Id(id)));
                     }
                     Step::Change(id, value) => {
-                        let actual = table.get_mut(&ResourceId(id)).map(|stored| *stored = value);
-                        let expected = map.get_mut(&ResourceId(id)).map(|stored| *stored = value);
+                        let actual = table.get_mut(&Id(id)).map(|stored| *stored = value);
+                        let expected = map.get_mut(&Id(id)).map(|stored| *stored = value);
                         prop_assert_eq!(actual, expected);
                     }
                 }

@@ -1,6 +1,6 @@
 //! Formatting helpers for the messages in the catalog.
 
-use crate::id::Text;
+use crate::Text;
 
 /// Durations of at least this many seconds are shown in minutes.
 const MINUTES_FROM_S: u64 = 120;

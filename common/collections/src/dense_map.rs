@@ -20,7 +20,7 @@ const GROWTH_ENTRIES: usize = 8;
 type Run<K, V> = Vec<(K, V)>;
 
 #[derive(Clone)]
-pub(crate) struct DenseMap<K, V> {
+pub struct DenseMap<K, V> {
     /// The map's entries, split into nonempty sorted vectors (runs). Each run is indexed by an
     /// upper bound on its keys. Removing entries does not lower that bound.
     runs: BTreeMap<K, Run<K, V>>,
@@ -44,15 +44,15 @@ fn search<K: Borrow<Q>, V, Q: Ord + ?Sized>(run: &[(K, V)], key: &Q) -> Result<u
 }
 
 impl<K: Ord + Clone, V> DenseMap<K, V> {
-    pub(crate) fn len(&self) -> usize {
+    pub fn len(&self) -> usize {
         self.len
     }
 
-    pub(crate) fn is_empty(&self) -> bool {
+    pub fn is_empty(&self) -> bool {
         self.len == 0
     }
 
-    pub(crate) fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
+    pub fn get<Q: Ord + ?Sized>(&self, key: &Q) -> Option<&V>
     where
         K: Borrow<Q>,
     {
@@ -70,19 +70,19 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
         Some(&run[search(run, key).ok()?..])
     }
 
-    pub(crate) fn cursor(&self) -> Cursor<'_, K, V> {
+    pub fn cursor(&self) -> Cursor<'_, K, V> {
         Cursor {
             map: self,
             following: &[],
         }
     }
 
-    pub(crate) fn contains_key(&self, key: &K) -> bool {
+    pub fn contains_key(&self, key: &K) -> bool {
         self.get(key).is_some()
     }
 
     /// Inserts a value and returns the previous value, if any.
-    pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
+    pub fn insert(&mut self, key: K, value: V) -> Option<V> {
         let found = self.runs.range_mut(&key..).next();
         let run = found.map_or(&mut self.tail, |(_, run)| run);
         let position = match search(run, &key) {
@@ -102,7 +102,7 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
         None
     }
 
-    pub(crate) fn remove(&mut self, key: &K) -> Option<V> {
+    pub fn remove(&mut self, key: &K) -> Option<V> {
         let (bound, run) = self.runs.range_mut(key..).next().unzip();
         let run = run.unwrap_or(&mut self.tail);
         let (_, value) = run.remove(search(run, key).ok()?);
@@ -116,7 +116,7 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
         Some(value)
     }
 
-    pub(crate) fn pop_first(&mut self) -> Option<(K, V)> {
+    pub fn pop_first(&mut self) -> Option<(K, V)> {
         self.len = self.len.checked_sub(1)?;
         let Some(mut run) = self.runs.first_entry() else {
             return Some(self.tail.remove(0));
@@ -129,7 +129,7 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
     }
 
     /// Iterates over the entries from `start` on, in key order.
-    pub(crate) fn iter_from<'a, Q: Ord + ?Sized>(
+    pub fn iter_from<'a, Q: Ord + ?Sized>(
         &'a self,
         start: Bound<&Q>,
     ) -> impl Iterator<Item = (&'a K, &'a V)> + use<'a, K, V, Q>
@@ -149,7 +149,7 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
     }
 
     /// Iterates over the values in key order.
-    pub(crate) fn values(&self) -> impl Iterator<Item = &V> {
+    pub fn values(&self) -> impl Iterator<Item = &V> {
         self.iter_from::<K>(Unbounded).map(|(_, value)| value)
     }
 }
@@ -158,7 +158,7 @@ impl<K: Ord + Clone, V> DenseMap<K, V> {
 ///
 /// Keys may come in any order. A key that closely follows the previous key is found without a tree
 /// search, which is typical for the members of a group.
-pub(crate) struct Cursor<'m, K, V> {
+pub struct Cursor<'m, K, V> {
     map: &'m DenseMap<K, V>,
     /// The entries just after the previous lookup's result. `get` searches this slice before the
     /// whole map.
@@ -166,7 +166,7 @@ pub(crate) struct Cursor<'m, K, V> {
 }
 
 impl<'m, K: Ord + Clone, V> Cursor<'m, K, V> {
-    pub(crate) fn get(&mut self, key: &K) -> Option<&'m V> {
+    pub fn get(&mut self, key: &K) -> Option<&'m V> {
         let found = self.nearby(key).or_else(|| self.map.run_from(key))?;
         self.following = &found[1..];
         Some(&found[0].1)
