@@ -136,4 +136,10 @@ pub(super) const PATTERNS: &[Pattern] = &[
     pattern(&[ApprovalRequired], "recreation_held", "recreate"),
     pattern(&[ApprovalRequired], "repair_held", "repair"),
     pattern(&[Approved], "approved", "approved"),
+    pattern(&[ApprovalRequired], "creation_held", "create"),
+    pattern(&[ApprovalRequired], "update_held", "update: {reason}"),
+    pattern(&[ApprovalRequired], "missing_held", "missing"),
+    pattern(&[ApprovalRequired], "deletion_protected", "protected"),
+    pattern(&[Forgotten], "missing_replaced", "missing, and replaced"),
+    pattern(&[Forgotten], "missing_replaced", "missing, and replaced: {physical_id}"),
 ];
