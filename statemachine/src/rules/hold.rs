@@ -34,9 +34,12 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         return None;
     }
     let name = |resource: ResourceId| state.resource(resource).row.name.clone();
-    let replacement = |reason: Text| HoldReason::Replacement {
-        reason,
-        trigger: automatic_trigger(state, row.resource).map(name),
+    let replacement = |reason: Text| {
+        if is_shielded(state, id) {
+            return HoldReason::Protected;
+        }
+        let trigger = automatic_trigger(state, row.resource).map(name);
+        HoldReason::Replacement { reason, trigger }
     };
     if !state.wanted(id) {
         // A tainted object of a Terraform configuration waits for the next plan, and a missing
