@@ -45,9 +45,29 @@ impl ApplyContext<'_> {
         for item in &plan.items {
             self.apply_plan_item(stack, item);
         }
-        // The grants of a converged stack have already expired.
-        if !self.state.stack(stack).converged {
+        if self.has_queued_definitions(stack) {
+            self.revoke_after_queue(stack);
+        } else if !self.state.stack(stack).converged {
+            // The grants of a converged stack have already expired.
             self.review_resources(stack, self.index);
+        }
+    }
+
+    fn has_queued_definitions(&self, stack: StackId) -> bool {
+        let mut queue = self.state.stack(stack).row.queue.iter();
+        queue.any(|step| {
+            matches!(
+                step,
+                PendingStep::ApplyStage { .. } | PendingStep::RemoveAll { .. }
+            )
+        })
+    }
+
+    /// Voids all grants of the stack, including those that its queued changes have yet to record.
+    /// Must precede the definitions and items of a queued plan.
+    pub(crate) fn revoke_after_queue(&mut self, stack: StackId) {
+        if !self.state.stack(stack).converged {
+            self.review_resources(stack, u64::MAX);
         }
     }
 

@@ -247,14 +247,18 @@ impl ApplyContext<'_> {
     ) {
         self.stage_entry(stage).commit();
         self.touch_stage(stage);
+        let is_plan = consent == ConsentScope::Plan && self.state.has(Feature::Permits);
+        if is_plan {
+            self.revoke_after_queue(id);
+        }
         self.edit_stack(id).queue.push(PendingStep::ApplyStage {
             stage,
             revision,
             consent,
         });
         self.state.queues.insert(id);
-        if consent == ConsentScope::Plan && self.state.has(Feature::Permits) {
-            self.review_resources(id, self.index);
+        if is_plan {
+            self.review_resources(id, 0);
         }
     }
 
