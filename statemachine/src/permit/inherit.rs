@@ -72,7 +72,12 @@ pub(crate) fn after_automatic_change(
     if !state.stack(stack).row.permits.is_undoing {
         return after_drift(before, index);
     }
-    let actions = before.map_or(ActionSet::NONE, Grant::actions);
+    // The failed change's permit to replace does not cover a replacement that the rollback causes.
+    let is_undone =
+        |grant: Grant| matches!(grant.source(), GrantSource::Submission | GrantSource::Plan);
+    let revoked =
+        (ActionSet::REPLACE | ActionSet::REPLACE_IF_EDITED).when(before.is_some_and(is_undone));
+    let actions = before.map_or(ActionSet::NONE, Grant::actions) - revoked;
     let actions = actions | ActionSet::UPDATE | undoable(state, id);
     Grant::new(GrantSource::Rollback, actions, index)
 }
