@@ -6,7 +6,7 @@
 
 use crate::id::ResourceId;
 use crate::level::Feature;
-use crate::permit::{legacy, live_grant};
+use crate::permit::{is_failed_create, legacy, live_grant};
 use crate::row::{ActionSet, Grant, GrantSource, Origin};
 use crate::state::State;
 use std::cell::LazyCell;
@@ -49,6 +49,12 @@ fn inherits_after(state: &State, id: ResourceId) -> u64 {
 /// index.
 pub(crate) fn effective_grant(state: &State, id: ResourceId, index: u64) -> Option<Grant> {
     let own = live_grant(state, id);
+    let current = state.resource(id).current.map(|id| &state.instance(id).row);
+    // A create that is batched behind its dependencies sees their values change after its
+    // assignment. That change must not permit a second create.
+    if current.is_some_and(|row| row.may_exist() && !row.seen_present && !row.tainted) {
+        return own;
+    }
     let since = inherits_after(state, id).max(own.map_or(0, Grant::index));
     let has_changed = |origin| changed_inputs(state, id, origin, since).next().is_some();
     let mut grant = own;
@@ -56,7 +62,14 @@ pub(crate) fn effective_grant(state: &State, id: ResourceId, index: u64) -> Opti
         grant = Some(after_automatic_change(state, id, grant, index));
     }
     if has_changed(Origin::Submission) {
-        grant = Some(after_submission(state, id, grant, index));
+        let extended = after_submission(state, id, grant, index);
+        let unused = grant.map_or(ActionSet::NONE, Grant::actions) | ActionSet::UPDATE;
+        let has_failed = current.is_some_and(is_failed_create);
+        grant = Some(if has_failed {
+            extended.with_actions(unused)
+        } else {
+            extended
+        });
     }
     grant
 }

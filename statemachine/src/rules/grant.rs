@@ -261,7 +261,8 @@ impl ApplyContext<'_> {
         let used = ActionSet::CREATE | ActionSet::REPLACE | ActionSet::REPLACE_IF_EDITED;
         let grant = live_grant(self.state, id).filter(|grant| grant.index() < assigned_at);
         if let Some(grant) = grant.filter(|_| needs_grant(self.state, id)) {
-            self.set_grant(id, Some(grant.with_actions(grant.actions() - used)));
+            let rest = Grant::new(grant.source(), grant.actions() - used, self.index);
+            self.set_grant(id, Some(rest));
         }
     }
 
