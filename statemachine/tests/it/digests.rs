@@ -1,7 +1,6 @@
 //! Tests of digests and fingerprints.
 
 use anneal_statemachine::digest::*;
-use anneal_statemachine::id::Text;
 
 #[test]
 fn fingerprint_uses_the_first_matching_input_in_an_unsorted_list() {

@@ -50,6 +50,7 @@ fn part(stage: RequestId, part: u32, stack: Option<StackId>, content: Difference
         stack,
         set: content.set,
         remove: content.remove,
+        plan: Vec::new(),
     })
 }
 

@@ -5,6 +5,7 @@
 //! `ANNEAL_SIM_SEEDS=N` runs N seeds, starting at `ANNEAL_SIM_FIRST` (default 0).
 //! `ANNEAL_SIM_SEED=S` runs a single seed. A failing history is shrunk and printed. With
 //! `ANNEAL_SIM_STORIES=DIR`, its trace is written to that directory and the run continues.
+//! `ANNEAL_SIM_SHRINK=0` skips the shrinking.
 
 use anneal_simulation::{config::Config, dispatcher::SimDispatcher, harness};
 
@@ -187,7 +188,7 @@ fn random_leader(_: &Config) -> Option<Box<dyn SimDispatcher>> {
 fn regression_seeds_preserve_invariants() {
     for (seed, description) in REGRESSION_SEEDS {
         for config in [
-            Config::from_seed(*seed),
+            Config::from_seed(*seed).before_permits(),
             Config::from_seed(*seed).at_first_level(),
         ] {
             if let Err(trace) = harness::check_seed(*seed, &config, random_leader) {
@@ -266,8 +267,8 @@ fn stack_operations_preserve_invariants() {
 
 #[test]
 fn nothing_is_destroyed_without_consent() {
-    let make_config = |seed| Config::from_seed(seed).with_consent(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
+    let make_config = |seed| Config::from_seed(seed).before_permits().with_consent(seed);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 8, make_config, random_leader);
     let required = [
         "a drift check falsely finds no object",
         "a provider falsely finds no object",
@@ -282,6 +283,34 @@ fn nothing_is_destroyed_without_consent() {
         "a submission destroys a stateful object",
         "an approval destroys a stateful object",
         "an opt-in destroys a stateful object",
+    ];
+    assert_eq!(coverage.missing(&required), Vec::<&str>::new());
+}
+
+#[test]
+fn nothing_changes_without_a_permit() {
+    let make_config = |seed| {
+        Config::from_seed(seed)
+            .up_to_newest_level()
+            .with_consent(seed)
+    };
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
+    let required = [
+        "a create is permitted",
+        "a held cascade is approved",
+        "a held create is approved",
+        "a held deletion is approved",
+        "a held replacement is approved",
+        "a held update is approved",
+        "a permit destroys a stateful object",
+        "a plan is staged",
+        "a rollback destroys a new object",
+        "a successor replaces a missing object",
+        "an error ends its action",
+        "an opt-in destroys a stateful object",
+        "an update needs a permit",
+        "the leftover of a failed create is deleted",
+        "the recreation of a missing object is approved",
     ];
     assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }
@@ -329,7 +358,7 @@ fn consent_regression_seeds_preserve_invariants() {
         (26_738, "a failed create becomes healthy without a report"),
     ];
     for (seed, description) in seeds {
-        let config = Config::from_seed(seed).with_consent(seed);
+        let config = Config::from_seed(seed).before_permits().with_consent(seed);
         if let Err(trace) = harness::check_seed(seed, &config, random_leader) {
             panic!("{description}: {trace}");
         }

@@ -3,7 +3,7 @@
 //!
 //! This module must not depend on how the history is run.
 
-use anneal_statemachine::level::NEWEST;
+use anneal_statemachine::level::{Feature, NEWEST};
 
 use super::engines::Faults;
 use super::rng::SimRng;
@@ -38,7 +38,10 @@ pub struct Config {
     pub faults: Faults,
     /// The cluster's initial feature level.
     pub level: u32,
-    /// The step at which the cluster is upgraded to the newest feature level.
+    /// The newest feature level that the cluster may reach. A quarter of the seeds stay at the
+    /// last level without permits, whose rules must keep working.
+    pub last_level: u32,
+    /// The step at which the cluster is upgraded to `last_level`.
     pub upgrade_at_step: Option<usize>,
     /// How often the simulation picks a disruptive step, as a weight relative to the other kinds of
     /// step. Disruptive steps inject engine faults, expire leases or modify objects outside Anneal.
@@ -116,6 +119,7 @@ impl Config {
             },
             faults,
             level: 0,
+            last_level: NEWEST,
             upgrade_at_step: None,
             disruption: rate(&mut rng, 30),
             deep: false,
@@ -137,7 +141,7 @@ impl Config {
     /// feature level (the version of the state machine's rules), which imports require.
     pub fn with_imports(mut self) -> Self {
         self.imports = true;
-        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (self.last_level, None);
         self
     }
 
@@ -145,7 +149,7 @@ impl Config {
     /// the object of a renamed resource.
     pub fn with_renames(mut self) -> Self {
         self.renames = true;
-        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (self.last_level, None);
         self
     }
 
@@ -154,7 +158,7 @@ impl Config {
     /// features require.
     pub fn with_signals(mut self) -> Self {
         self.signals = true;
-        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (self.last_level, None);
         let first = &mut self.kinds[0];
         *first = ProviderCapabilities {
             name: std::mem::take(&mut first.name),
@@ -178,7 +182,7 @@ impl Config {
     /// Dependency graphs become dense, and most resource types cannot be updated in place. Also
     /// starts the cluster at the newest feature level, at which replacements cascade.
     pub fn with_replace_only_providers(mut self, seed: u64) -> Self {
-        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (self.last_level, None);
         let mut rng = SimRng::new(seed ^ 0xa9e3);
         for kind in &mut self.kinds {
             kind.replace_only = rng.percent(70);
@@ -193,7 +197,7 @@ impl Config {
     ///
     /// This behaviour needs the newest feature level, so the cluster starts at that level.
     pub fn with_calls_that_outlive_engines(mut self, seed: u64) -> Self {
-        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (self.last_level, None);
         let mut rng = SimRng::new(seed ^ 0x0417);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
             if rng.percent(80) {
@@ -215,7 +219,7 @@ impl Config {
     /// Makes physical ids unique only within a scope. Unrelated objects in different scopes can
     /// then have the same id.
     pub fn with_scoped_ids(mut self) -> Self {
-        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (self.last_level, None);
         for kind in self.kinds.iter_mut().filter(|kind| !kind.derived) {
             // Enable `can_probe`, so that the provider determines the outcome of an interrupted
             // call. Otherwise an operator would have to identify the object. Operators supply only
@@ -230,7 +234,7 @@ impl Config {
     /// require.
     pub fn with_operations(mut self) -> Self {
         self.operations = true;
-        (self.level, self.upgrade_at_step) = (NEWEST, None);
+        (self.level, self.upgrade_at_step) = (self.last_level, None);
         self
     }
 
@@ -265,8 +269,8 @@ impl Config {
         self.faults.false_replace = *rng.pick(&[0, 30, 100]).expect("the list is not empty");
         self.faults.false_not_found = rng.below(2) * 15;
         (self.level, self.upgrade_at_step) = match seed % 5 {
-            1 => (NEWEST - 1, Some((seed / 5 % self.steps) as usize)),
-            _ => (NEWEST, None),
+            1 => (self.last_level - 1, Some((seed / 5 % self.steps) as usize)),
+            _ => (self.last_level, None),
         };
         self
     }
@@ -309,14 +313,34 @@ impl Config {
     }
 
     /// Chooses the cluster's feature level (the version of the state machine's rules). Of every
-    /// five seeds, three use the newest level, one stays at level 0, and one is upgraded from level
-    /// 0 during the run.
+    /// five seeds, three use `last_level`, one stays at level 0, and one is upgraded from level 0
+    /// during the run.
     fn choose_feature_level(mut self, seed: u64) -> Self {
+        let mut rng = SimRng::new(seed ^ 0x9e41);
+        self.faults.final_error = rng.below(2) * 30;
+        if rng.percent(25) {
+            self = self.before_permits();
+        }
         match seed % 5 {
             0 => {}
             1 => self.upgrade_at_step = Some((seed / 5 % self.steps) as usize),
-            _ => self.level = NEWEST,
+            _ => self.level = self.last_level,
         }
+        self
+    }
+
+    /// Keeps the cluster below the feature level that introduces permits. Call this before any
+    /// `with_*` method.
+    pub fn before_permits(mut self) -> Self {
+        self.last_level = Feature::Permits.since() - 1;
+        self.level = self.level.min(self.last_level);
+        self.faults.final_error = 0;
+        self
+    }
+
+    /// Lets the cluster reach the newest feature level. Call this before any `with_*` method.
+    pub fn up_to_newest_level(mut self) -> Self {
+        self.last_level = NEWEST;
         self
     }
 

@@ -1,4 +1,5 @@
-//! Checks two invariants about consent, which is a user's permission to destroy an object.
+//! Checks two invariants about consent, which is a user's permission to destroy an object. From
+//! feature level 3, [`crate::permits`] takes the place of this module.
 //!
 //! First, an object that holds data (a stateful object) is never deleted or replaced without
 //! consent. Second, a change submitted without a plan never waits for approval, unless drift or an
@@ -7,7 +8,7 @@
 //! `ConsentOracle` derives consent from the commands in the log. To stay independent, the checker
 //! must not read the causes and approvals that the state machine stores.
 
-mod ledger;
+pub(crate) mod ledger;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -157,7 +158,7 @@ impl ConsentOracle {
     }
 }
 
-fn is_stateful(model: &ReferenceModel, row: &InstanceRow, world: &World) -> bool {
+pub(crate) fn is_stateful(model: &ReferenceModel, row: &InstanceRow, world: &World) -> bool {
     let definition = model.definition(row.definition);
     let type_name = &definition.expect("an instance has a definition").type_name;
     let kind = &world.kinds[kind_of(world, type_name)];

@@ -19,7 +19,7 @@ use super::coverage::Coverage;
 use super::rng::SimRng;
 use super::world::{Call, CallKind, CallResponse, ObjectProperties, World};
 use crate::chains::{decline_reason, is_success};
-use crate::engines::calls::{random_failure, scope_of};
+use crate::engines::calls::scope_of;
 use crate::reference::{ReferenceModel, Rows};
 
 /// Fault probabilities, in percent. All are zero when fault injection is off.
@@ -39,6 +39,8 @@ pub struct Faults {
     pub stale: u64,
     /// An injected error is permanent.
     pub permanent: u64,
+    /// An injected error ends its action, as the error of a Terraform provider does.
+    pub final_error: u64,
     /// A provider call takes effect after its deadline, when the engine has stopped waiting.
     pub overrun: u64,
     /// A delivered report stays in the queue and is delivered again later.
@@ -208,8 +210,7 @@ impl Engine {
         ));
         if rng.percent(env.faults.fail_before_effect) {
             env.coverage.record("a provider fails before any effect");
-            let result =
-                ActionResult::Failed(random_failure(rng, env.faults.permanent, true, None));
+            let result = ActionResult::Failed(env.failure(rng, env.faults.permanent, true));
             return self.finish_with(instance, result, trace_line);
         }
         let running = self
@@ -362,6 +363,7 @@ impl Engine {
                 .registration
                 .map_or((0, 0), |me| (me.member, me.incarnation)),
             in_time: true,
+            verify_only: verb == CallKind::Update && !reference.may_modify(row.resource),
         };
         Some((call, inputs, content.filter(|_| knows_target)))
     }
@@ -578,6 +580,7 @@ fn is_superseded(
             let goal = reference.target_definition(row.resource);
             goal.map(|(definition, _)| definition) != Some(assignment.definition)
                 || row.role != Role::Current
+                || (running.action == Action::Create && !reference.may_create(row.resource))
                 || dependency_instances(reference, row.resource)
                     != assignment
                         .requires_after

@@ -7,7 +7,6 @@ use std::panic::{AssertUnwindSafe, catch_unwind, set_hook, take_hook};
 use std::sync::Once;
 
 use anneal_statemachine::command::CommandKind;
-use anneal_statemachine::level::NEWEST;
 
 use super::config::Config;
 use super::coverage::Coverage;
@@ -64,7 +63,9 @@ fn run(
         sim.bootstrap()?;
         for (at, step) in steps.iter().enumerate() {
             if config.upgrade_at_step == Some(at) {
-                sim.propose(CommandKind::FeatureLevel { level: NEWEST })?;
+                sim.propose(CommandKind::FeatureLevel {
+                    level: config.last_level,
+                })?;
             }
             sim.step(*step)?;
         }
@@ -136,7 +137,10 @@ pub fn check_seed(
     let Some(violation) = outcome.violation else {
         return Ok((outcome.coverage, outcome.entries));
     };
-    let short = shrink(seed, config, dispatcher, steps, violation.invariant);
+    let short = match env_number("ANNEAL_SIM_SHRINK") {
+        Some(0) => steps,
+        _ => shrink(seed, config, dispatcher, steps, violation.invariant),
+    };
     let traced = run(seed, config, dispatcher, &short, true);
     let mut text = format!("seed {seed} breaks the law \"{}\"\n", violation.invariant);
     text.push_str(&format!(

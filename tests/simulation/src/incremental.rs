@@ -7,6 +7,7 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{AssignWork, Command};
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::outcome::{Applied, WaitReason};
+use anneal_statemachine::row::Action;
 use anneal_statemachine::view::{Phase as StatePhase, Status, Work};
 
 use super::invariants::{Violation, violated};
@@ -254,7 +255,13 @@ fn compare_instances(machine: &StateMachine, model: &ReferenceModel) -> Result<(
                 ),
             );
         }
-        if machine.assignment(*id).is_some() != model.in_flight(*id) {
+        let assignment = machine.assignment(*id);
+        let respects_permits = assignment.as_ref().is_none_or(|view| match view.action {
+            Action::Create => view.revoked || model.may_create(row.resource),
+            Action::Update => view.verify_only != model.may_modify(row.resource),
+            Action::Delete | Action::Probe => true,
+        });
+        if assignment.is_some() != model.in_flight(*id) || !respects_permits {
             return violated(INVARIANT, format!("i{id}: {:?}", machine.assignment(*id)));
         }
     }

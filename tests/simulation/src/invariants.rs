@@ -37,6 +37,8 @@ pub struct InvariantHistory {
     pub tokens: BTreeMap<InstanceId, u64>,
     /// Removed instances, whose ids must never be reused.
     pub removed_instances: BTreeSet<InstanceId>,
+    /// Instances whose deletion a plan may still cancel.
+    pub restored: BTreeSet<InstanceId>,
     /// Removed resources, whose ids must never be reused.
     pub removed_resources: BTreeSet<ResourceId>,
 }

@@ -17,6 +17,7 @@ pub mod engines;
 pub mod harness;
 pub mod incremental;
 pub mod invariants;
+pub mod permits;
 pub mod reference;
 pub mod rng;
 pub mod sim;

@@ -14,6 +14,7 @@ pub mod imports;
 pub mod late_calls;
 pub mod leader;
 pub mod operations;
+pub mod permits;
 pub mod plans;
 pub mod requests;
 pub mod signals;
@@ -44,6 +45,7 @@ use super::transitions::check_entry;
 use super::users::{ExpectedDeclaration, Users};
 use super::world::{Call, World};
 use crate::dispatcher::SimDispatcher;
+use crate::permits::PermitOracle;
 use crate::reference::{ReferenceModel, Rows, apply_row_changes};
 use crate::sim::dispatch::DispatcherState;
 
@@ -90,6 +92,7 @@ pub struct Sim {
     pub rows_written: usize,
     invariant_history: InvariantHistory,
     consent: ConsentOracle,
+    permits: PermitOracle,
     /// The external dispatcher, or `None` to use the simulation's random leader.
     pub leader: Option<DispatcherState>,
 }
@@ -138,6 +141,7 @@ impl Sim {
             rows_written: 0,
             invariant_history: InvariantHistory::default(),
             consent: ConsentOracle::default(),
+            permits: PermitOracle::default(),
             leader: leader.map(|dispatcher| DispatcherState {
                 dispatcher,
                 pending: VecDeque::new(),
@@ -240,7 +244,10 @@ impl Sim {
             before: &before,
             after: &after,
         };
-        (self.consent).check(&entry, &mut self.world, &mut self.coverage)?;
+        if !after.has_permits() {
+            (self.consent).check(&entry, &mut self.world, &mut self.coverage)?;
+        }
+        (self.permits).check(self.index, &entry, &mut self.world, &mut self.coverage)?;
         check_entry(
             &mut self.invariant_history,
             &before,

@@ -35,8 +35,8 @@ pub fn format_entry(kind: &CommandKind) -> String {
         CommandKind::StagePart(part) => {
             let names: Vec<&str> = part.set.iter().map(|s| &*s.name).collect();
             format!(
-                "stage part {} of {:?}: {names:?}, remove {:?}",
-                part.part, part.stage, part.remove
+                "stage part {} of {:?}: {names:?}, remove {:?}, plan {:?}",
+                part.part, part.stage, part.remove, part.plan
             )
         }
         CommandKind::Report { items } => {
@@ -91,17 +91,17 @@ pub fn append_row_changes(trace: &mut Vec<String>, old: &Rows, new: &Rows) {
                 trace.push(format!("       {key:?} {}", format_instance(row)))
             }
             RowValue::Resource(row) => trace.push(format!(
-                "       {key:?} {} requires {:?} desired {:?} replacing {:?} cause {:?} {:?}",
+                "       {key:?} {} requires {:?} desired {:?} replacing {:?} cause {:?} {:?} grant {:?}",
                 row.name,
                 row.requires,
                 row.desired.as_ref().and_then(|d| d.definition),
                 row.replacing,
                 row.cause,
-                row.automatic
+                row.automatic, row.grant
             )),
             RowValue::Stack(row) => trace.push(format!(
-                "       {key:?} revision {} settled {} paused {} deleting {} stop {:?} queue {:?}",
-                row.revision, row.settled_revision, row.paused, row.deleting, row.stop, row.queue
+                "       {key:?} revision {} settled {} paused {} deleting {} stop {:?} queue {:?} {:?}",
+                row.revision, row.settled_revision, row.paused, row.deleting, row.stop, row.queue, row.permits
             )),
             RowValue::Retry(row) => trace.push(format!("       {key:?} {row:?}")),
             RowValue::Tombstone(_) => trace.push(format!("       {key:?}")),

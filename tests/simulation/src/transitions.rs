@@ -2,12 +2,13 @@
 //!
 //! The checks must not depend on the state machine's decision logic.
 
-use anneal_statemachine::command::{ActionResult, Change, Command, CommandKind};
+use anneal_statemachine::command::{ActionResult, Change, Command, CommandKind, Directive};
 use anneal_statemachine::id::{InstanceId, StackId};
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::outcome::{Applied, Outcome};
 use anneal_statemachine::row::{Action, InstanceRow, LeaseState, ObservedState, RowKey};
 
+use crate::permits::plan_items;
 use crate::reference::ReferenceModel;
 
 use super::invariants::{InvariantHistory, Violation, violated};
@@ -23,6 +24,11 @@ pub fn check_entry(
     after: &ReferenceModel,
 ) -> Result<(), Violation> {
     check_rejection_writes(applied)?;
+    let directives = plan_items(&command.kind)
+        .iter()
+        .filter_map(|item| item.directive);
+    let restored = directives.filter(|(_, directive)| *directive == Directive::Restore);
+    history.restored.extend(restored.map(|(id, _)| id));
     for change in &applied.rows {
         match &change.key {
             RowKey::Instance(id) => {
@@ -196,7 +202,9 @@ fn check_instance_change(
         );
     }
     check_absence_has_evidence(before, command, id, old, Some(new))?;
-    check_deletion_irreversible(command, id, old, new)?;
+    if !(old.delete_begun && !new.delete_begun && history.restored.remove(&id)) {
+        check_deletion_irreversible(command, id, old, new)?;
+    }
     if let Some(assignment) = &new.assignment
         && assignment.token.0 == index
     {
@@ -268,7 +276,11 @@ fn check_absence_has_evidence(
     if old.observed != ObservedState::Unknown || !ended || old.traits.derived_id {
         return Ok(());
     }
+    let stack = before.stack_of(old.resource);
+    let is_abandoned = stack.is_some_and(|stack| stack.abandoning)
+        || matches!(&command.kind, CommandKind::ChangeStack(change) if matches!(change.change, Change::Abandon { .. }));
     let seen = match &command.kind {
+        _ if is_abandoned && new.is_none() && before.has_permits() => true,
         CommandKind::Report { items } => items.iter().any(|item| {
             // A report can justify leaving `Unknown` in two ways. Usually, the report states
             // whether this instance's object exists. Alternatively, another instance reports the

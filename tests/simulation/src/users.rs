@@ -84,8 +84,8 @@ impl Users {
         }
     }
 
-    /// Builds a rollback to revision `to`. If `to` is `None`, builds the automatic rollback to the
-    /// last settled revision.
+    /// Builds a rollback to revision `to`. If `to` is `None`, builds the automatic rollback that
+    /// undoes the failed change.
     pub fn roll_back(
         &mut self,
         stack: StackId,
@@ -96,7 +96,7 @@ impl Users {
     ) -> (CommandKind, ExpectedDeclaration) {
         let row = reference.stacks[&stack];
         let automatic = to.is_none();
-        let to = to.unwrap_or(row.settled_revision);
+        let to = to.unwrap_or(row.undo_target());
         let target = self.blueprint_at(stack, to);
         let change = Change::Rollback {
             base: row.revision,
@@ -198,6 +198,7 @@ impl Users {
                 stack,
                 set: half.set,
                 remove: half.remove,
+                plan: Vec::new(),
             };
             if rng.percent(10) {
                 entries.push(CommandKind::StagePart(entry.clone()));

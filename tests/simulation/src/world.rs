@@ -122,6 +122,8 @@ pub struct Call {
     /// Whether the calling engine still holds its assignment when the call takes effect. If not,
     /// the call does not update the object's `dependencies`.
     pub in_time: bool,
+    /// Set for an update that must not change its object.
+    pub verify_only: bool,
 }
 
 /// A provider's response when no fault is injected.
@@ -133,6 +135,8 @@ pub enum CallResponse {
     Absent,
     /// The object cannot be updated in place and is unchanged.
     NeedsReplace,
+    /// The update would change the object, but may only verify it.
+    NeedsPermit,
     /// The requested name is already used by another instance's object.
     Conflict,
     /// The fencing token is stale or the deadline has passed.

@@ -1,9 +1,14 @@
 //! Scenario syntax for consent and approvals.
 
-use anneal_statemachine::command::{Approval, CommandKind, Consent};
-use anneal_statemachine::id::{InstanceId, StackId};
+use anneal_statemachine::command::{
+    Approval, Change, ChangeStack, CommandKind, CommitStaged, Consent, Directive, Plan, PlanItem,
+    StagePart,
+};
+use anneal_statemachine::id::{InstanceId, Revision, StackId};
+use anneal_statemachine::row::ActionSet;
 
 use super::runner::ScenarioRunner;
+use super::script::difference;
 
 fn instances(list: &str) -> Vec<InstanceId> {
     let ids = list.split(',').filter(|id| !id.is_empty());
@@ -11,10 +16,39 @@ fn instances(list: &str) -> Vec<InstanceId> {
         .collect()
 }
 
+/// Parses `NAME:ACTION+ACTION`. The action `recreateN` is a directive for instance `N`.
+fn plan_item(text: &str) -> PlanItem {
+    let (name, actions) = text.split_once(':').expect("an item should list actions");
+    let mut item = PlanItem {
+        name: name.into(),
+        actions: ActionSet::NONE,
+        directive: None,
+    };
+    for action in actions.split('+') {
+        item.actions = item.actions
+            | match action {
+                "create" => ActionSet::CREATE,
+                "update" => ActionSet::UPDATE,
+                "replace" => ActionSet::REPLACE,
+                "delete" => ActionSet::DELETE,
+                other => {
+                    let id = other
+                        .strip_prefix("recreate")
+                        .expect("the action should be known");
+                    item.directive = Some((instances(id)[0], Directive::Recreate));
+                    ActionSet::CREATE
+                }
+            };
+    }
+    item
+}
+
 /// Parses a scenario argument that specifies which destructive actions a change may perform.
 ///
 /// `plan=INSTANCES` allows destroying the listed instances, and `replace=INSTANCES` forces their
 /// replacement. `scaling` allows only removals. `withheld` approves no destructive action.
+///
+/// From feature level 3, `permits=ITEMS` is a template's plan, and `tf=ITEMS` is a Terraform plan.
 pub(crate) fn parse(word: &str) -> Option<Consent> {
     let plan = |destroy, replace| Consent::Plan {
         approval: Approval {
@@ -26,10 +60,51 @@ pub(crate) fn parse(word: &str) -> Option<Consent> {
     match word.split_once('=').unwrap_or((word, "")) {
         ("plan", list) => Some(plan(list, "")),
         ("replace", list) => Some(plan("", list)),
+        (kind @ ("permits" | "tf"), list) => Some(Consent::Permits(Box::new(Plan {
+            items: list.split_terminator(',').map(plan_item).collect(),
+            configuration: (kind == "tf").then(Default::default),
+        }))),
         ("scaling", _) => Some(Consent::Removals),
         ("withheld", _) => Some(Consent::Withheld),
         _ => None,
     }
+}
+
+/// Returns the commands of an update that sends its resources and its plan in a staged part.
+pub(crate) fn staged_update(
+    runner: &mut ScenarioRunner,
+    base: Revision,
+    words: &[&str],
+) -> [CommandKind; 2] {
+    let mut difference = difference(words);
+    let stage = runner.request();
+    let part = StagePart {
+        stage,
+        part: 0,
+        stack: None,
+        set: std::mem::take(&mut difference.set),
+        remove: std::mem::take(&mut difference.remove),
+        plan: match &mut difference.consent {
+            Consent::Permits(plan) => std::mem::take(&mut plan.items),
+            _ => Vec::new(),
+        },
+    };
+    let change = ChangeStack {
+        request: runner.request(),
+        namespace: "default".into(),
+        name: "demo".into(),
+        author: None,
+        change: Change::Update { base, difference },
+    };
+    let commit = CommitStaged {
+        stage,
+        parts: 1,
+        change,
+    };
+    [
+        CommandKind::StagePart(part),
+        CommandKind::CommitStaged(commit),
+    ]
 }
 
 /// Runs `approve INSTANCES`, which permits their destruction, or `approve repair INSTANCES`.

@@ -9,7 +9,7 @@ use anneal_statemachine::StateMachine;
 use anneal_statemachine::command::{
     ActionResult, AssignItem, AssignWork, Change, ChangeStack, Command, CommandKind,
     DriftObservation, ErrorClass, ExistingObject, Failure, Hook, Import, Input, ObserveItem,
-    PartialObject, ProbeResult, RegisterEngine, ReportItem, ReportedObject, SignalWait,
+    PartialObject, ProbeResult, RegisterEngine, ReportItem, ReportedObject, Settings, SignalWait,
     StackAction, Stamp, Value,
 };
 use anneal_statemachine::digest::value_digest;
@@ -102,12 +102,32 @@ impl ScenarioRunner {
                 }
                 self.change(Change::Update { base, difference })
             }
+            "stage" => {
+                let commands = consent::staged_update(self, self.revision(), &words[1..]);
+                let output = commands.into_iter().map(|command| self.apply(command));
+                output.flatten().collect()
+            }
+            "advance" => {
+                let mut output = Vec::new();
+                while self.machine.wants_advance() {
+                    output.extend(self.apply(CommandKind::Advance));
+                }
+                output
+            }
+            "one_item_per_entry" => {
+                let settings = Settings {
+                    items_per_entry: 1,
+                    ..Settings::default()
+                };
+                let request = self.request();
+                self.apply(CommandKind::ClusterSettings { request, settings })
+            }
             "rollback" => {
                 let is_due =
                     |stack: &StackView<'_>| stack.blocker == Some(StackBlocker::RollbackDue);
                 let due = self.machine.stacks().find(is_due);
                 let due = due.expect("a rollback should be due").row;
-                let (failed, to) = (due.revision, due.settled_revision);
+                let (failed, to) = (due.revision, due.undo_target());
                 self.change(Change::Rollback {
                     base: failed,
                     to,
@@ -501,6 +521,9 @@ impl ScenarioRunner {
                     .map(|id| InstanceId(id.parse().expect("the instance id should be a number")))
                     .collect(),
             },
+            "needs_permit" => ActionResult::NeedsPermit {
+                reason: words[1..].join(" ").into(),
+            },
             "declined" => ActionResult::Declined {
                 reason: words[1..].join(" ").into(),
             },
@@ -724,6 +747,7 @@ impl ScenarioRunner {
         let line = |view: AssignmentView| {
             let end = match view.revoked {
                 true => "revoked unless already started",
+                false if view.verify_only => "must not change the object",
                 false => "active",
             };
             format!("{} {}: {end}", view.action, view.name)

@@ -15,9 +15,9 @@ use super::Entry;
 use crate::reference::{ReferenceModel, has_pending_changes};
 
 /// A resource's name and new definition. A removed or disabled resource has no definition.
-type Item = (Text, Option<Digest>);
+pub(crate) type Item = (Text, Option<Digest>);
 
-fn items(set: &[SetResource], remove: &[Text]) -> Vec<Item> {
+pub(crate) fn items(set: &[SetResource], remove: &[Text]) -> Vec<Item> {
     let digest = |item: &SetResource| item.definition.as_ref().map(|it| it.digest);
     let set = set.iter().map(|item| (item.name.clone(), digest(item)));
     set.chain(remove.iter().map(|name| (name.clone(), None)))
@@ -247,6 +247,9 @@ impl Ledger {
             }
             Consent::Plan { .. } | Consent::Actions(_) => drop(self.disturbed.insert(name.clone())),
             Consent::Removals | Consent::Withheld => self.record_automatic_change(name),
+            Consent::Permits(_) | Consent::Rollback => {
+                unreachable!("`PermitOracle` checks permits")
+            }
         }
     }
 
@@ -315,13 +318,13 @@ impl Ledger {
     }
 }
 
-fn names<'a>(id: StackId, model: &'a ReferenceModel) -> impl Iterator<Item = Text> + 'a {
+pub(crate) fn names<'a>(id: StackId, model: &'a ReferenceModel) -> impl Iterator<Item = Text> + 'a {
     let rows = model.resources.values().filter(move |row| row.stack == id);
     rows.map(|row| row.name.clone())
 }
 
 /// Returns whether the resource matches the newest revision of its stack.
-fn is_settled(id: StackId, model: &ReferenceModel, name: &Text) -> bool {
+pub(crate) fn is_settled(id: StackId, model: &ReferenceModel, name: &Text) -> bool {
     let resource = model.names.get(&(id, name.clone()));
     resource.is_some_and(|it| {
         model.settled[it]
@@ -332,7 +335,7 @@ fn is_settled(id: StackId, model: &ReferenceModel, name: &Text) -> bool {
 
 /// Extends `set` with the names of all resources that reference a resource in `set`, directly or
 /// transitively. References in both the desired definition and the last applied definition count.
-fn add_dependents(set: &mut BTreeSet<Text>, id: StackId, model: &ReferenceModel) {
+pub(crate) fn add_dependents(set: &mut BTreeSet<Text>, id: StackId, model: &ReferenceModel) {
     loop {
         let dependent = model.resources.iter().find(|(resource, row)| {
             if row.stack != id || set.contains(&row.name) {

@@ -31,6 +31,23 @@ pub(crate) fn scope_of(call: &Call) -> ReportedScope {
     }
 }
 
+impl EngineEnv<'_> {
+    /// Returns a provider's error, which is permanent with a probability of `permanent` percent.
+    pub(super) fn failure(
+        &mut self,
+        rng: &mut SimRng,
+        permanent: u64,
+        before_effect: bool,
+    ) -> Failure {
+        let mut failure = random_failure(rng, permanent, before_effect, None);
+        if self.faults.final_error > 0 && rng.percent(self.faults.final_error) {
+            self.coverage.record("an error ends its action");
+            failure.class = ErrorClass::Final;
+        }
+        failure
+    }
+}
+
 impl Engine {
     pub fn perform_call(
         &mut self,
@@ -127,7 +144,7 @@ impl Engine {
                 physical_id: physical,
             }
         } else {
-            let mut failed = random_failure(rng, 20, false, None);
+            let mut failed = env.failure(rng, 20, false);
             failed.physical_id = physical;
             ActionResult::Failed(failed)
         };
@@ -156,7 +173,7 @@ impl Engine {
                 trace_line: Some(trace_line),
             };
         };
-        let mut failed = random_failure(rng, env.faults.permanent, false, None);
+        let mut failed = env.failure(rng, env.faults.permanent, false);
         failed.partially_applied = true;
         failed.physical_id = rng.percent(80).then(|| Text::from(id.as_str()));
         let trace_line = format!("create of i{} fails partway, leaving {id}", call.instance);
@@ -254,6 +271,12 @@ impl Engine {
                         true => cascade_candidates(env.rows),
                         false => Vec::new(),
                     },
+                }
+            }
+            (_, CallResponse::NeedsPermit) => {
+                env.coverage.record("an update needs a permit");
+                ActionResult::NeedsPermit {
+                    reason: "plain".into(),
                 }
             }
             (_, CallResponse::Conflict) => {

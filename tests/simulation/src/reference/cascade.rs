@@ -107,9 +107,7 @@ impl ReferenceModel<'_> {
     pub fn is_replacement_forbidden(&self, resource: ResourceId) -> bool {
         let policy = self.policy(resource);
         let hooks = self.resources[&resource].hooks.as_ref();
-        let is_protected = |stack: &StackRow| stack.options.protect;
-        self.stack_of(resource).is_some_and(is_protected)
-            || policy.protect
+        self.is_protected(resource)
             || policy.restricted.replace
             || hooks
                 .is_some_and(|it| it.waiting_at.is_some() || it.pending.contains(Hook::PreUpdate))

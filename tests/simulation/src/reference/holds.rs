@@ -8,8 +8,11 @@ use anneal_statemachine::row::Hold;
 use super::*;
 
 impl ReferenceModel<'_> {
-    /// Returns whether the deletion or replacement of the instance waits for an approval.
+    /// Returns whether an action on the instance, other than a drift repair, waits for an approval.
     pub fn is_held(&self, instance: InstanceId) -> bool {
+        if self.has_permits() {
+            return self.lacks_permit(instance);
+        }
         let row = self.instances[&instance];
         if !self.is_idle_and_present(instance) || row.role != Role::Current {
             return false;
@@ -30,10 +33,11 @@ impl ReferenceModel<'_> {
         matches!(hold, Some(Hold::MassVanish | Hold::RecurringDrift))
             && self.is_idle_and_present(instance)
             && !self.is_obsolete(instance)
+            && !self.is_left_alone(instance)
             && !self.is_held(instance)
     }
 
-    pub(super) fn is_idle_and_present(&self, instance: InstanceId) -> bool {
+    pub fn is_idle_and_present(&self, instance: InstanceId) -> bool {
         let observed = self.instances[&instance].observed;
         matches!(observed, ObservedState::Present { .. }) && !self.in_flight(instance)
     }
@@ -43,7 +47,7 @@ impl ReferenceModel<'_> {
     ///
     /// With consent, the state machine would already have started the replacement. A replacement
     /// that is still due must therefore be waiting for approval.
-    fn is_type_change_due(&self, instance: InstanceId) -> bool {
+    pub(super) fn is_type_change_due(&self, instance: InstanceId) -> bool {
         let id = self.instances[&instance].resource;
         !self.has_desired_type(instance)
             && self.unsettling(id).is_none()
@@ -64,18 +68,25 @@ impl ReferenceModel<'_> {
             .is_some_and(|(desired, _)| type_name(desired) == type_name(row.definition))
     }
 
+    /// Returns whether destroying the instance's object could lose data.
+    pub(super) fn holds_data(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let desired = self.target_definition(row.resource);
+        let is_declared_stateless =
+            self.has_desired_type(instance) && desired.is_some_and(|(_, it)| !it.is_stateful());
+        let by_type = row.traits.is_stateful() && !is_declared_stateless;
+        self.policy(row.resource).stateful.unwrap_or(by_type)
+    }
+
     fn may_delete(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let (resource, policy) = (self.resources[&row.resource], self.policy(row.resource));
         let converged_at = self.stacks[&resource.stack].consent.converged_at;
         let desired = self.target_definition(row.resource);
-        let is_declared_stateless =
-            self.has_desired_type(instance) && desired.is_some_and(|(_, it)| !it.is_stateful());
-        let by_type = row.traits.is_stateful() && !is_declared_stateless;
         row.consent.deletion_admitted
             || row.delete_begun
             || ((row.tainted || row.consent.failed_create) && !resource.automatic.is_recreating)
-            || !policy.stateful.unwrap_or(by_type)
+            || !self.holds_data(instance)
             || (policy.deletion == DeletionPolicy::Retain && !row.tainted)
             || (desired.is_none() && resource.cause.is_some_and(|it| it.index() > converged_at))
             || (converged_at == 0

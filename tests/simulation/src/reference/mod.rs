@@ -8,6 +8,7 @@ mod cascade;
 mod holds;
 mod obstacles;
 mod order;
+mod permits;
 mod queries;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -104,8 +105,10 @@ pub enum Obstacle {
     Signal,
     /// The resource is paused at a hook, which is a breakpoint that an operator must clear.
     Hook,
-    /// A deletion or replacement needs an operator's approval.
+    /// The action needs an operator's approval.
     Held,
+    /// The tainted object of a Terraform configuration stays until the next plan.
+    Tainted,
 }
 
 /// A view of the cluster state, computed from the rows alone.
@@ -237,13 +240,18 @@ impl<'a> ReferenceModel<'a> {
                 None => false,
                 Some(current) => {
                     let instance = self.instances[current];
-                    instance.observed == (ObservedState::Present { healthy: true })
-                        && instance.assignment.is_none()
+                    let is_up_to_date = instance.observed
+                        == (ObservedState::Present { healthy: true })
                         && !instance.tainted
-                        && !instance.delete_begun
                         && instance.fingerprint.is_some()
                         && (instance.fingerprint == self.desired_fingerprint(resource)
-                            || self.is_skipped(*current))
+                            || self.is_skipped(*current));
+                    let is_left_alone = self.is_left_alone(*current)
+                        && self.is_idle_and_present(*current)
+                        && !self.is_cascade_deleted(*current);
+                    (is_up_to_date || is_left_alone)
+                        && instance.assignment.is_none()
+                        && !instance.delete_begun
                         && Some(to_set(&instance.requires)) == self.current_dependencies(resource)
                 }
             };
@@ -390,7 +398,7 @@ impl<'a> ReferenceModel<'a> {
     /// be replaced.
     pub fn is_obsolete(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
-        row.tainted
+        self.is_tainted(instance)
             || row.delete_begun
             || matches!(row.role, Role::Deposed { .. })
             || !self.is_desired(row.resource)
@@ -434,7 +442,7 @@ impl<'a> ReferenceModel<'a> {
     /// Returns whether the resource or its stack is protected.
     pub fn is_protected(&self, resource: ResourceId) -> bool {
         let stack = self.stack_of(resource);
-        stack.is_some_and(|stack| stack.options.protect) || self.policy(resource).protect
+        stack.is_some_and(|stack| stack.options.protect) || self.is_protected_itself(resource)
     }
 
     pub fn stack_of(&self, resource: ResourceId) -> Option<&'a StackRow> {

@@ -30,7 +30,7 @@ impl ReferenceModel<'_> {
         match retry.failed {
             // At feature level 0, an action that has exhausted its attempts stays failed. Later
             // levels retry the action automatically.
-            true if self.level == 0 => Some(Obstacle::Failed),
+            true if self.level == 0 || self.has_ended(subject) => Some(Obstacle::Failed),
             true => waits.then_some(Obstacle::FailedUntilRetry),
             false => waits.then_some(Obstacle::BackingOff),
         }
@@ -59,6 +59,9 @@ impl ReferenceModel<'_> {
         if unsettled > 0 {
             return Some(Obstacle::UnsettledDependencies(unsettled));
         }
+        if self.has_ended(RetrySubject::Resource(resource)) {
+            return Some(Obstacle::Failed);
+        }
         if current.is_some_and(|current| self.is_held(current)) {
             return Some(Obstacle::Held);
         }
@@ -73,6 +76,10 @@ impl ReferenceModel<'_> {
         }
         if let Some(first) = self.predecessor_first(resource) {
             return Some(Obstacle::PredecessorFirst(first));
+        }
+        let has_object = current.is_some_and(|current| self.is_idle_and_present(current));
+        if !has_object && !self.may_create(resource) {
+            return Some(Obstacle::Held);
         }
         if self.apply_awaits_step(resource) {
             return Some(Obstacle::EarlierStep);
@@ -142,6 +149,7 @@ impl ReferenceModel<'_> {
         let upstream = &self.resources[&row.resource].requires;
         row.observed == ObservedState::Unknown
             && row.traits.honours_keys
+            && self.may_create(row.resource)
             && !row.seen_present
             && effect.seen_absent
             && effect.action == Action::Create
@@ -198,7 +206,7 @@ impl ReferenceModel<'_> {
             return Some(Obstacle::NotNeeded);
         }
         let failed = self.has_failed(RetrySubject::Instance(instance));
-        if failed && self.level == 0 {
+        if (failed && self.level == 0) || self.has_ended(RetrySubject::Instance(instance)) {
             return Some(Obstacle::Failed);
         }
         if let Some(upstream) = row
@@ -271,6 +279,12 @@ impl ReferenceModel<'_> {
         }
         if self.is_held(instance) {
             return Some(Obstacle::Held);
+        }
+        if self.has_permits() && !self.has_delete_permit(instance) {
+            return Some(match row.role {
+                Role::Current => Obstacle::Tainted,
+                Role::Deposed { .. } => Obstacle::SuccessorNotSettled,
+            });
         }
         if self.delete_awaits_step(instance) {
             return Some(Obstacle::EarlierStep);

@@ -24,6 +24,18 @@ impl<'a> ReferenceModel<'a> {
             && self.target_definition(row.resource).map(|it| it.0) == Some(row.definition)
     }
 
+    /// Returns whether the last plan left the instance out. With permits, such an instance counts
+    /// as up to date whatever work is pending for it.
+    pub fn is_left_alone(&self, instance: InstanceId) -> bool {
+        let plan = self.plan(self.instances[&instance].resource);
+        self.has_permits() && plan.is_some_and(|plan| plan.skipped.contains(&instance))
+    }
+
+    /// Returns whether the instance must be replaced because its create failed.
+    pub fn is_tainted(&self, instance: InstanceId) -> bool {
+        self.instances[&instance].tainted && !self.is_left_alone(instance)
+    }
+
     /// Returns whether a `DeleteFirst` step of the plan deletes the instance, ahead of the creates
     /// and updates in later steps.
     pub fn is_deleted_first(&self, instance: InstanceId) -> bool {
@@ -37,7 +49,7 @@ impl<'a> ReferenceModel<'a> {
             && !self.is_protected(row.resource)
             && !self.policy(row.resource).restricted.replace;
         is_replaced
-            || row.tainted
+            || self.is_tainted(instance)
             || row.delete_begun
             || row.role != Role::Current
             || !self.is_desired(row.resource)

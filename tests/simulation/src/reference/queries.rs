@@ -207,14 +207,14 @@ impl ReferenceModel<'_> {
         !hosts.is_empty() && used_hosts.any(|host| !hosts.contains(&host))
     }
 
-    fn resources_of(&self, stack: StackId) -> impl Iterator<Item = ResourceId> {
+    pub fn resources_of(&self, stack: StackId) -> impl Iterator<Item = ResourceId> {
         self.resources
             .iter()
             .filter(move |(_, row)| row.stack == stack)
             .map(|(id, _)| *id)
     }
 
-    fn instances_of_stack(&self, stack: StackId) -> impl Iterator<Item = InstanceId> {
+    pub fn instances_of_stack(&self, stack: StackId) -> impl Iterator<Item = InstanceId> {
         let in_stack = move |row: &InstanceRow| self.resources[&row.resource].stack == stack;
         self.instances
             .iter()

@@ -70,7 +70,7 @@ impl Sim {
         for stack in stacks {
             let mut approval = Approval::default();
             for (id, reason) in self.machine.state().held_after(stack, InstanceId(0)) {
-                if rng.percent(percent) {
+                if reason != HoldReason::Protected && rng.percent(percent) {
                     self.coverage.record(coverage_label(&reason));
                     match reason.is_destructive() {
                         true => approval.destroy.push(id),
@@ -132,6 +132,9 @@ impl Sim {
         let level = self.machine.state().feature_level();
         match self.config.consent && level < Feature::ConsentRequired.since() {
             true => kind.at_level(level),
+            false if level < Feature::Permits.since() => {
+                kind.at_level(Feature::Permits.since() - 1)
+            }
             false => kind,
         }
     }
@@ -144,5 +147,9 @@ fn coverage_label(reason: &HoldReason) -> &'static str {
         HoldReason::Cascade(_) => "a held cascade is approved",
         HoldReason::MassVanish => "a held recreation is approved",
         HoldReason::RecurringDrift => "a held repair is approved",
+        HoldReason::Creation => "a held create is approved",
+        HoldReason::Update { .. } => "a held update is approved",
+        HoldReason::Missing => "the recreation of a missing object is approved",
+        HoldReason::Protected => unreachable!("no approval overrides protection"),
     }
 }

@@ -19,6 +19,7 @@ use crate::invariants::{Violation, violated};
 use crate::reference::{Obstacle, Phase, ReferenceModel};
 use crate::rng::SimRng;
 use crate::sim::Sim;
+use crate::sim::permits::complete_plan;
 use crate::users::ExpectedDeclaration;
 
 /// Maximum number of rounds before the cluster must be quiescent.
@@ -278,8 +279,9 @@ impl Sim {
     fn resubmit_failed_stacks(&mut self, rely_on_retries: bool) -> Result<bool, Violation> {
         let model = self.reference();
         let needs_resubmit = |id: StackId| match rely_on_retries {
-            true => self.has_fallback(id),
-            false => self.has_fallback(id) || self.has_failures(id),
+            _ if self.has_fallback(id) || self.awaits_user(id) => true,
+            true => false,
+            false => self.has_failures(id),
         };
         let failing: Vec<(StackId, String)> = model
             .stacks
@@ -299,16 +301,17 @@ impl Sim {
             .collect();
         let done = !failing.is_empty() || !deleting.is_empty();
         for (id, name) in failing {
-            let base = self.reference().stacks[&id].revision;
-            let wall_ms = self.wall_ms();
-            let change = Change::Update {
-                base,
-                difference: Difference::default(),
-            };
+            let model = self.reference();
+            let (base, wall_ms) = (model.stacks[&id].revision, self.wall_ms());
+            let mut difference = Difference::default();
+            if model.has_permits() && model.stacks[&id].is_configuration() {
+                difference.consent = complete_plan(&model, &name);
+            }
+            let change = Change::Update { base, difference };
             let entry = self.users.change(&name, change, wall_ms);
             let declaration = ExpectedDeclaration {
+                blueprint: Some(self.users.blueprint_at(id, base)),
                 stack: name,
-                blueprint: None,
             };
             if self.submit(vec![entry], &declaration)?.is_none() {
                 return violated("an unchanged update is accepted", declaration.stack);
@@ -335,6 +338,19 @@ impl Sim {
         let model = self.reference();
         let mut resources = model.resources.iter();
         resources.any(|(id, row)| row.stack == stack && model.fallback(*id).is_some())
+    }
+
+    /// Returns whether the stack has a failure that is never retried automatically.
+    fn awaits_user(&self, stack: StackId) -> bool {
+        let model = self.reference();
+        let mut instances = model.instances_of_stack(stack);
+        model
+            .resources_of(stack)
+            .any(|id| model.has_ended(RetrySubject::Resource(id)))
+            || instances.any(|id| {
+                model.has_ended(RetrySubject::Instance(id))
+                    || model.delete_obstacle(id) == Some(Obstacle::Tainted)
+            })
     }
 
     fn has_failures(&self, stack: StackId) -> bool {

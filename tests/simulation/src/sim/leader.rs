@@ -231,6 +231,7 @@ fn next_to_create(
             !in_chunk.contains(id)
                 && model.is_desired(**id)
                 && model.is_chunkable(**id)
+                && model.may_create(**id)
                 && !model.apply_awaits_step(**id)
                 && !unsettled.is_empty()
                 && unsettled

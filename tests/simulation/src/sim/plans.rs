@@ -11,7 +11,8 @@ use crate::invariants::Violation;
 use crate::reference::ReferenceModel;
 use crate::rng::SimRng;
 use crate::sim::Sim;
-use crate::users::ExpectedDeclaration;
+use crate::sim::permits::complete_plan;
+use crate::users::{ExpectedDeclaration, stack_named};
 
 /// Number of steps in each phase of a plan.
 const STEPS_PER_PHASE: u64 = 3;
@@ -127,13 +128,16 @@ impl Sim {
         let Some((stack, base)) = stack.map(|row| (row.name.to_string(), row.revision)) else {
             return Ok(false);
         };
+        let blueprint = stack_named(&model, &stack).map(|id| self.users.blueprint_at(id, base));
         let difference = Difference {
-            consent: Consent::Actions(Box::default()),
+            consent: match model.has_permits() {
+                true => complete_plan(&model, &stack),
+                false => Consent::Actions(Box::default()),
+            },
             ..Difference::default()
         };
         let (change, wall_ms) = (Change::Update { base, difference }, self.wall_ms());
         let entry = self.users.change(&stack, change, wall_ms);
-        let blueprint = None;
         self.submit(vec![entry], &ExpectedDeclaration { stack, blueprint })?;
         Ok(true)
     }

@@ -67,6 +67,7 @@ impl Sim {
         self.users = users;
         if let Some(last) = entries.last_mut().filter(|_| config.consent) {
             self.choose_consent(last, rng);
+            self.convert_plan(&mut entries, &declaration, rng);
         }
         if existing == Some(true) {
             self.coverage

@@ -131,6 +131,9 @@ impl World {
         {
             return CallResponse::NeedsReplace;
         }
+        if call.verify_only && differs(object) {
+            return CallResponse::NeedsPermit;
+        }
         self.check_dependencies_exist(call);
         let object = self
             .objects

@@ -1,0 +1,147 @@
+//! Computes what the stored grants allow.
+//!
+//! This module assumes that the grants in the state machine's rows are correct. The
+//! [oracle](crate::permits) checks them separately, using the commands in the log.
+
+use anneal_statemachine::command::ErrorClass;
+use anneal_statemachine::level::Feature;
+use anneal_statemachine::row::{ActionSet, Grant, GrantSource, Hold, ReportedDrift};
+
+use super::*;
+
+impl ReferenceModel<'_> {
+    pub fn has_permits(&self) -> bool {
+        self.level >= Feature::Permits.since()
+    }
+
+    /// Returns whether the resource belongs to a Terraform configuration.
+    pub fn is_configuration(&self, resource: ResourceId) -> bool {
+        (self.stack_of(resource)).is_some_and(|stack| stack.consent.plan.is_some())
+    }
+
+    /// Returns whether the subject's action has failed and waits for a user's request.
+    pub fn has_ended(&self, subject: RetrySubject) -> bool {
+        (self.retry_state(subject)).is_some_and(|retry| retry.class == ErrorClass::Final)
+    }
+
+    /// Returns whether the resource has `protect` or, in a configuration, `prevent_destroy`.
+    pub fn is_protected_itself(&self, resource: ResourceId) -> bool {
+        let policy = self.policy(resource);
+        if !self.has_permits() || !self.is_configuration(resource) {
+            return policy.protect;
+        }
+        self.is_desired(resource)
+            && (policy.protect || policy.allow_destructive_repair == Some(false))
+    }
+
+    /// Returns whether the resource or its stack sets `allow_destructive_repair`.
+    pub fn allows_destructive_repair(&self, resource: ResourceId) -> bool {
+        let by_stack =
+            (self.stack_of(resource)).is_some_and(|row| row.options.allow_destructive_repair);
+        self.policy(resource)
+            .allow_destructive_repair
+            .unwrap_or(by_stack)
+    }
+
+    /// Returns whether creating or updating the resource's object needs a permit.
+    pub fn needs_permit(&self, resource: ResourceId) -> bool {
+        let traits = self.target_definition(resource).map(|(_, traits)| traits);
+        let by_type = traits.unwrap_or_default().is_stateful();
+        self.has_permits() && self.policy(resource).stateful.unwrap_or(by_type)
+    }
+
+    fn grant(&self, resource: ResourceId) -> Option<Grant> {
+        let expired_at = self.stack_of(resource)?.permits.expired_at;
+        (self.resources[&resource].grant).filter(|grant| grant.index() > expired_at)
+    }
+
+    fn allows(&self, resource: ResourceId, actions: ActionSet) -> bool {
+        self.grant(resource)
+            .is_some_and(|grant| grant.allows(actions))
+    }
+
+    pub fn may_create(&self, resource: ResourceId) -> bool {
+        !self.needs_permit(resource)
+            || self.resources[&resource].import.is_some()
+            || self.allows(resource, ActionSet::CREATE)
+    }
+
+    pub fn may_modify(&self, resource: ResourceId) -> bool {
+        !self.needs_permit(resource) || self.allows(resource, ActionSet::UPDATE)
+    }
+
+    fn is_failed_create(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        row.tainted || row.consent.failed_create
+    }
+
+    fn may_destroy(&self, instance: InstanceId, actions: ActionSet) -> bool {
+        let id = self.instances[&instance].resource;
+        let (holds_data, is_leftover) =
+            (self.holds_data(instance), self.is_failed_create(instance));
+        if self.is_protected_itself(id) || (self.is_protected(id) && holds_data && !is_leftover) {
+            return false;
+        }
+        let is_repairing = self.grant(id).is_some_and(|grant| {
+            grant.source() == GrantSource::Repair
+                && grant.actions() - ActionSet::DELETE != ActionSet::NONE
+        });
+        let mut deposed = self.deposed.get(&id).into_iter().flatten();
+        let is_recreating = deposed.any(|old| self.instances[old].consent.is_missing);
+        !holds_data
+            || self.allows(id, actions)
+            || (is_repairing && self.allows_destructive_repair(id))
+            || (is_leftover
+                && !self.is_configuration(id)
+                && !self.is_protected(id)
+                && !is_recreating)
+    }
+
+    fn may_replace(&self, instance: InstanceId) -> bool {
+        let includes_successor = self.holds_data(instance) && !self.is_failed_create(instance);
+        self.may_destroy(instance, ActionSet::REPLACE)
+            && (includes_successor || self.may_create(self.instances[&instance].resource))
+    }
+
+    pub(super) fn has_delete_permit(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        if row.role != Role::Current {
+            return !row.consent.is_missing;
+        }
+        let is_desired = self.is_desired(row.resource);
+        let actions = ActionSet::REPLACE.when(is_desired)
+            | ActionSet::DELETE.when(!is_desired || row.tainted);
+        row.delete_begun || self.may_destroy(instance, actions)
+    }
+
+    /// Returns whether the instance's next action is held because nothing permits that action.
+    pub(super) fn lacks_permit(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        let id = row.resource;
+        if row.role != Role::Current || self.in_flight(instance) {
+            return false;
+        }
+        match row.observed {
+            ObservedState::Unknown => false,
+            ObservedState::Absent => {
+                self.sees_all_as_settled(id)
+                    && !self.may_create(id)
+                    && !self.has_ended(RetrySubject::Resource(id))
+            }
+            ObservedState::Present { .. } if self.is_obsolete(instance) => {
+                !(self.has_delete_permit(instance) || (row.tainted && self.is_configuration(id)))
+            }
+            ObservedState::Present { .. } if self.is_left_alone(instance) => false,
+            ObservedState::Present { .. } => {
+                let is_requested =
+                    row.drift == Some(ReportedDrift::Replaced) && !self.is_protected(id);
+                self.is_type_change_due(instance)
+                    || (is_requested && !self.may_replace(instance))
+                    || matches!(
+                        row.consent.hold.as_deref(),
+                        Some(Hold::Replacement { .. } | Hold::Update { .. } | Hold::Missing)
+                    )
+            }
+        }
+    }
+}

@@ -1,0 +1,163 @@
+//! Simulates users who apply plans with permits. A plan is random, so it may list more or fewer
+//! actions than its change needs.
+
+use std::collections::BTreeSet;
+
+use anneal_statemachine::command::{
+    Change, CommandKind, ConfigurationSteps, Consent, Directive, Plan, PlanItem,
+};
+use anneal_statemachine::id::{InstanceId, Text};
+use anneal_statemachine::row::ActionSet;
+
+use crate::consent::ledger::names;
+use crate::reference::ReferenceModel;
+use crate::rng::SimRng;
+use crate::sim::Sim;
+use crate::users::{ExpectedDeclaration, stack_named};
+
+const ACTIONS: [ActionSet; 4] = [
+    ActionSet::CREATE,
+    ActionSet::UPDATE,
+    ActionSet::REPLACE,
+    ActionSet::DELETE,
+];
+
+fn union(actions: impl IntoIterator<Item = ActionSet>) -> ActionSet {
+    actions
+        .into_iter()
+        .fold(ActionSet::NONE, |all, action| all | action)
+}
+
+/// Returns the plan of a Terraform configuration that permits all pending work of the stack.
+pub(super) fn complete_plan(model: &ReferenceModel, stack: &str) -> Consent {
+    let stack = stack_named(model, stack).expect("the stack should exist");
+    let item = |name| PlanItem {
+        name,
+        actions: union(ACTIONS),
+        directive: None,
+    };
+    Consent::Permits(Box::new(Plan {
+        items: names(stack, model).map(item).collect(),
+        configuration: Some(ConfigurationSteps::default()),
+    }))
+}
+
+fn random_directive(
+    model: &ReferenceModel,
+    id: InstanceId,
+    is_declared: bool,
+    rng: &mut SimRng,
+) -> Option<Directive> {
+    let row = model.instances[&id];
+    let is_idle = model.is_idle_and_present(id);
+    if is_idle && row.is_restorable_by_plan() && rng.percent(50) {
+        return Some(Directive::Restore);
+    }
+    let may_replace = !model.is_protected(row.resource);
+    match rng.below(30) {
+        _ if model.current.get(&row.resource) != Some(&id) => None,
+        0..=5 if is_idle && !is_declared => Some(Directive::Forget),
+        0 | 1 => Some(Directive::Update),
+        2 => Some(Directive::Heal),
+        3 if is_idle && may_replace => Some(Directive::Taint),
+        4..=7 if may_replace => Some(Directive::Replace),
+        8 => Some(Directive::Recreate),
+        _ => None,
+    }
+}
+
+impl Sim {
+    /// If the cluster has permits, replaces the plan of the change in `entries` with a [`Plan`].
+    pub(super) fn convert_plan(
+        &mut self,
+        entries: &mut [CommandKind],
+        declaration: &ExpectedDeclaration,
+        rng: &mut SimRng,
+    ) {
+        let (change, parts) = match entries {
+            [parts @ .., CommandKind::CommitStaged(commit)] => (&mut commit.change, parts),
+            [parts @ .., CommandKind::ChangeStack(change)] => (change, parts),
+            _ => return,
+        };
+        let (Change::Create { difference } | Change::Update { difference, .. }) =
+            &mut change.change
+        else {
+            return;
+        };
+        let configuration = match &difference.consent {
+            _ if !self.reference().has_permits() => return,
+            Consent::Plan { .. } => None,
+            Consent::Actions(actions) => Some(ConfigurationSteps {
+                order: actions.order.clone(),
+                skip: actions.skip.clone(),
+                host: None,
+            }),
+            _ => return,
+        };
+        let skipped = configuration.as_ref().map_or(&[][..], |steps| &steps.skip);
+        let mut items = self.random_items(declaration, skipped, rng);
+        if !parts.is_empty() {
+            self.coverage.record("a plan is staged");
+            let items = std::mem::take(&mut items);
+            for part in parts {
+                if let CommandKind::StagePart(part) = part
+                    && part.part == 1
+                {
+                    part.plan = items.clone();
+                }
+            }
+        }
+        difference.consent = Consent::Permits(Box::new(Plan {
+            items,
+            configuration,
+        }));
+    }
+
+    fn random_items(
+        &mut self,
+        declaration: &ExpectedDeclaration,
+        skipped: &[InstanceId],
+        rng: &mut SimRng,
+    ) -> Vec<PlanItem> {
+        let model = ReferenceModel::new(&self.rows, self.now_ms);
+        let stack = stack_named(&model, &declaration.stack);
+        let declared = declaration
+            .blueprint
+            .iter()
+            .flat_map(|blueprint| blueprint.keys());
+        let declared: BTreeSet<Text> = declared.map(|name| name.as_str().into()).collect();
+        let mut all = declared.clone();
+        all.extend(stack.into_iter().flat_map(|stack| names(stack, &model)));
+        let percent = if rng.percent(40) { 100 } else { 50 };
+        let mut items = Vec::new();
+        for name in all {
+            let mut actions = union(ACTIONS.into_iter().filter(|_| rng.percent(percent)));
+            let resource = stack.and_then(|stack| model.names.get(&(stack, name.clone())));
+            let directive = (model.instances.iter())
+                .filter(|(id, row)| Some(&row.resource) == resource && !skipped.contains(id))
+                .find_map(|(id, _)| {
+                    Some((
+                        *id,
+                        random_directive(&model, *id, declared.contains(&name), rng)?,
+                    ))
+                });
+            if let Some((id, directive)) = directive {
+                let tag = model.instances[&id].origin.0;
+                match directive {
+                    Directive::Forget => drop(self.retained_instances.insert(tag)),
+                    Directive::Recreate => self.world.deny(tag),
+                    Directive::Replace | Directive::Taint => actions = actions | ActionSet::REPLACE,
+                    Directive::Update | Directive::Heal | Directive::Restore => {}
+                }
+            }
+            if actions != ActionSet::NONE || directive.is_some() {
+                items.push(PlanItem {
+                    name,
+                    actions,
+                    directive,
+                });
+            }
+        }
+        items
+    }
+}
