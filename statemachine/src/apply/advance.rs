@@ -50,7 +50,7 @@ impl ApplyContext<'_> {
                         revoke_before,
                         after,
                     };
-                    if done {
+                    if done && !self.awaits_plan_items(id) {
                         self.announce_held(id);
                     }
                     done
