@@ -60,7 +60,8 @@ pub(crate) fn is_never_deleted(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let policy = state.resource(row.resource).policy();
     let is_retained = policy.is_some_and(|policy| policy.deletion == DeletionPolicy::Retain);
-    (is_retained && !row.tainted) || row.traits.is_reference()
+    let is_set_aside = !row.is_current() && row.consent.is_missing;
+    (is_retained && !row.tainted) || row.traits.is_reference() || is_set_aside
 }
 
 /// Returns whether the pending change requires a new object, either because the type cannot be
