@@ -148,7 +148,7 @@ impl ApplyContext<'_> {
     }
 
     /// Returns the effective grant of a resource that has an unfinished change. A settled resource
-    /// keeps only a permit for its later removal.
+    /// keeps only the unused permits of a plan, whose change may arrive with a later expansion.
     pub(crate) fn pending_grant(&self, id: ResourceId) -> Option<Grant> {
         if !self.state.has(Feature::Permits) {
             return None;
@@ -156,9 +156,7 @@ impl ApplyContext<'_> {
         if !self.state.resource(id).settled {
             return effective_grant(self.state, id, self.index);
         }
-        let is_planned =
-            |grant: &Grant| grant.source() == GrantSource::Plan && grant.allows(ActionSet::DELETE);
-        live_grant(self.state, id).filter(is_planned)
+        live_grant(self.state, id).filter(|grant| grant.source() == GrantSource::Plan)
     }
 
     /// Stores what the resource inherits from its dependencies, once those have settled.
