@@ -110,7 +110,7 @@ function form(existing, signal) {
       ["", existing ? "Keep the current setting" : "Continue with other resources"],
       ["ON_FAILURE_CONTINUE", existing ? "Continue with other resources" : ""],
       ["ON_FAILURE_HALT", "Halt: start no new actions"],
-      ["ON_FAILURE_ROLLBACK", "Roll back to the last settled revision"],
+      ["ON_FAILURE_ROLLBACK", "Undo the failed change"],
     ]
       .filter(([, text]) => text)
       .map(([value, text]) => el("option", { value }, text)),

@@ -25,7 +25,7 @@ const TICK_MS = 250;
 const RELOAD_MS = 3000;
 
 /** @param {HeldAction} held */
-const isDestructive = ({ action }) => action !== "recreate" && action !== "repair";
+const isDestructive = ({ action }) => !["create", "update", "recreate", "repair"].includes(action);
 
 /** @param {Stack} stack */
 export const heldBadge = ({ held }) => (held > 0 ? badge("on_hold", `${number(held)} to approve`) : null);
