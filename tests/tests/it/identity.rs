@@ -155,7 +155,9 @@ fn overwrite_adopts_file_only_after_owner_abandons_it() {
         delete(&cluster, stack);
         assert_eq!(read(path), "first");
     }
-    cluster.anneal().ok(&["stack", "abandon", "owner"]);
+    cluster
+        .anneal()
+        .ok(&["stack", "abandon", "owner", "--wait=60s"]);
     up(&cluster, "heir", file(&path, "second"));
     assert_eq!(read(&path), "second");
 }

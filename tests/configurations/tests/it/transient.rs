@@ -257,7 +257,12 @@ fn lost_variable_stops_a_repair_until_the_next_apply() {
     let project = with_password(PASSWORD);
     project.ok(&[&APPLY_WITH_PASSWORD[..], &["--drift", "heal"]].concat());
     project.cloud.remove("a");
-    project.anneal().run(&["stack", "check", ROOT]);
+    // Without `--wait`, the embedded member can shut down before it attempts the repair.
+    let check = project.fails(&["stack", "check", ROOT, "--wait=120s"]);
+    assert!(
+        check.contains("`password` is no longer in memory"),
+        "{check}"
+    );
     let text = project
         .ok(&["resource", "show", ROOT, "rehearsal_thing.a"])
         .out;

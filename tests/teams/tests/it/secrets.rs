@@ -66,7 +66,7 @@ fn secret_sets_a_parameter_of_its_namespace_and_is_never_stored_in_plain_text() 
             .status
             .success()
     );
-    anneal.ok(&["stack", "check", "db"]);
+    anneal.ok(&["stack", "check", "db", "--wait=60s"]);
     assert_eq!(address(), "first-value@north");
     anneal.ok(&["up", "db.yaml"]);
     assert_eq!(address(), "second-value@north");

@@ -127,6 +127,6 @@ async fn declaring_the_drifted_value_keeps_the_http_object() {
     assert!(same.contains("1 to update, 0 to replace"), "{same}");
     assert!(!same.contains("replaced"), "{same}");
     anneal.ok(&UP);
-    anneal.ok(&["stack", "check", STACK]);
+    anneal.ok(&["stack", "check", STACK, "--wait=60s"]);
     assert_eq!(object_ids(&cloud).await, ["o1"]);
 }

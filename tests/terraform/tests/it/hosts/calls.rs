@@ -107,7 +107,7 @@ fn call_records_are_removed_once_results_are_committed() {
     // Anneal records each provider call in a file, and the failed call's file is still present.
     // This test needs the file to be left over. Abandon the stack, because a retry would remove the
     // file.
-    anneal.ok(&["stack", "abandon", "stack"]);
+    anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
     fixture.cluster.members[0].kill();
     fixture.cluster.members[0].restart();
     eventually(

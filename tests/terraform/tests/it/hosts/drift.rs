@@ -67,7 +67,9 @@ fn ignored_attributes_are_not_drift_and_survive_an_update() {
 fn import_keeps_an_object_that_differs_only_in_ignored_attributes() {
     let fixture = MultiHostFixture::new(1, &[]);
     fixture.converge("first", &thing("[]", "value: 1, place: north"), &[]);
-    fixture.anneal().ok(&["stack", "abandon", "first"]);
+    fixture
+        .anneal()
+        .ok(&["stack", "abandon", "first", "--wait=60s"]);
     let import = format!("it={}", fixture.created()[0]);
     let declared = thing("all", "value: 2, place: south");
     fixture.converge("second", &declared, &["--import", &import]);

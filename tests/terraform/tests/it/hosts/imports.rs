@@ -62,7 +62,7 @@ fn import_rejects_object_owned_by_another_stack() {
     );
 
     // An abandoned object can be imported.
-    anneal.ok(&["stack", "abandon", "first"]);
+    anneal.ok(&["stack", "abandon", "first", "--wait=60s"]);
     anneal.ok(&import);
     fixture.wait_for_convergence("second");
     assert_eq!(fixture.created(), created);
@@ -87,7 +87,7 @@ fn orphaned_object_is_adopted_only_if_it_matches_template() {
     declare(1);
     anneal.ok(&["up", "stack.yaml"]);
     let [same, other] = ids();
-    anneal.ok(&["stack", "abandon", "stack"]);
+    anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
 
     declare(2);
     let preview = anneal

@@ -77,7 +77,7 @@ fn adopt_with_rejected_credentials(
     let anneal = fixture.anneal();
     declare(&fixture, 1);
     anneal.ok(UP);
-    anneal.ok(&["stack", "abandon", "stack"]);
+    anneal.ok(&["stack", "abandon", "stack", "--wait=60s"]);
     fs::write(&mode, "reject_import").unwrap();
     anneal.ok(&["stack", "create", "other", "-f", "stack.yaml", "--adopt"]);
     fixture.wait_for_output(&["stack", "events", "other"], &["ExpiredToken"]);
