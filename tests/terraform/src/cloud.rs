@@ -51,6 +51,11 @@ impl CloudClient {
             return Err("ExpiredToken: the key is no longer valid".to_owned());
         }
         crate::login::check_token()?;
+        if let Some(directory) = self.url.strip_prefix("file://") {
+            let (id, unique) = (path.strip_prefix('/'), new_idempotency_key());
+            return crate::directory::handle(directory.as_ref(), &method, id, body, &unique)
+                .map_err(|error| format!("{directory}: {error}"));
+        }
         let stack = text(object, "stack").unwrap_or_default();
         let name = text(object, "name").unwrap_or_default();
         let mut request = self

@@ -20,6 +20,7 @@
 //! The provider depends on Anneal only through the crate that encodes and decodes Terraform values.
 
 mod cloud;
+mod directory;
 mod extensions;
 mod fault;
 mod identity;
