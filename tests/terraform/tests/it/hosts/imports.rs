@@ -2,6 +2,8 @@
 
 use std::fs;
 
+use anneal_tests::{TEST_TIMEOUT, eventually};
+
 use super::fixture::MultiHostFixture;
 
 #[test]
@@ -54,7 +56,17 @@ fn import_rejects_object_owned_by_another_stack() {
         &["rehearsed: nothing was done"],
     );
     let import = ["stack", "import", "second", "it", &created[0]];
-    let rejected = anneal.run(&import);
+    // The failed create is retried in the background, and an import is refused during an attempt.
+    let import_between_attempts = || {
+        eventually("no attempt is in progress", TEST_TIMEOUT, || {
+            let output = anneal.run(&import);
+            if output.err.contains("is in progress") {
+                return Err(output.err);
+            }
+            Ok(output)
+        })
+    };
+    let rejected = import_between_attempts();
     let held = format!("physical id {} is held by another instance", created[0]);
     assert!(
         rejected.code != 0 && rejected.err.contains(&held),
@@ -63,7 +75,8 @@ fn import_rejects_object_owned_by_another_stack() {
 
     // An abandoned object can be imported.
     anneal.ok(&["stack", "abandon", "first", "--wait=60s"]);
-    anneal.ok(&import);
+    let imported = import_between_attempts();
+    assert_eq!(imported.code, 0, "{imported:?}");
     fixture.wait_for_convergence("second");
     assert_eq!(fixture.created(), created);
 }
