@@ -198,7 +198,7 @@ bench: setup ## Run the main benchmarks (N=100000 resources)
 	@$(BUILD) --release --locked -p anneal --bin anneal
 	@$(CARGO) run --release --locked -p anneal-bench -- --resources $(N)
 
-bench-compare: build ## Compare wall time, CPU time and memory with a released commit (RELEASE=4b966fbe N=100000)
+bench-compare: build ## Compare wall time, CPU time and memory with a released commit (RELEASE=9944062c N=100000)
 	@released=$$(scripts/released.sh) && $(CARGO) run --release --locked -p anneal-bench -- compare --released "$$released" --resources $(N)
 
 bench-curves: setup ## Measure and plot how each operation scales with graph shape and size (SIZES=1000,10000,100000)
@@ -306,7 +306,8 @@ storm: setup ## Stress-test proposals, log purges and checkpoints for STORM=150 
 	@ANNEAL_STORM_SECONDS=$(STORM) $(CARGO) test --release --locked -p anneal-node --test it -- storm:: --nocapture
 
 record-release: build ## Record this release's data directories as fixtures for compatibility tests (NAME=0.2.0)
-	@scripts/record-release.sh "$(NAME)" "$(CARGO_TARGET_DIR)/release/anneal"
+	@$(BUILD) --release --locked -p anneal-test-provider
+	@scripts/record-release.sh "$(NAME)" "$(CARGO_TARGET_DIR)/release/anneal" "$(CARGO_TARGET_DIR)/release/terraform-provider-rehearsal"
 
 clean: ## Remove build artifacts
 	@$(CARGO) clean

@@ -3,20 +3,23 @@
 # output in tests/released/NAME/directories.tar.xz (see tests/released/README.md). Uses only
 # /tmp/anneal-released and two local ports. The archive contains no host-specific data.
 #
-# Usage: record-release.sh NAME ANNEAL
+# Usage: record-release.sh NAME ANNEAL PROVIDER
+# PROVIDER is terraform-provider-rehearsal, the test provider. Requires jq and a C compiler.
 set -euo pipefail
-release=${1:?usage: record-release.sh NAME ANNEAL}
-anneal=$(realpath "${2:?usage: record-release.sh NAME ANNEAL}")
+[ $# = 3 ] && [ -n "$1" ] || { echo 'usage: record-release.sh NAME ANNEAL PROVIDER' >&2; exit 2; }
+release=$1 anneal=$(realpath "$2") provider=$(realpath -e "$3")
+# shellcheck source=scripts/record-plans.sh
+. "$(dirname "$0")/record-plans.sh"
 kept=$(realpath "$(dirname "$0")/../tests/released")/$release
 root=/tmp/anneal-released world=/tmp/anneal-released/world
 listen=127.0.0.1:17400 second=127.0.0.1:17401
 mkdir "$root" # fails if another run owns the directory
 trap 'kill $(jobs -p) 2>/dev/null || true; wait; rm -rf "$root"' EXIT
-data=stopped/data
+data=stopped/data stops=stopped/stops
 exec 9<"$root"; flock 9 # blocks the compatibility tests, which use the same path
 mkdir -p "$world" "$root/stopped/stops" "$kept"
 cd "$root"
-export ANNEAL_ENDPOINTS=$listen ANNEAL_HOST_DIR=$root/host ANNEAL_LOG=error
+export ANNEAL_ENDPOINTS=$listen ANNEAL_HOST_DIR=$root/host ANNEAL_LOG=error ANNEAL_BY=recorder
 
 serve() { # retains the Raft log from its first entry
   "$anneal" serve --data-dir "$data" --listen $listen --host-id released-host --engine-heartbeat 300ms --engine-lease 1500ms \
@@ -24,11 +27,11 @@ serve() { # retains the Raft log from its first entry
   member=$!
   until quietly stack list; do kill -0 $member; sleep 0.1; done
 }
-stops=0
+stop_count=0
 stop() { # also saves the current rows, which tests compare with a log replay
   kill -TERM $member; wait $member
-  stops=$((stops + 1))
-  cp -r "$data/state" "stopped/stops/$(printf %02d $stops)"
+  stop_count=$((stop_count + 1))
+  cp -r "$data/state" "$stops/$(printf %02d $stop_count)"
 }
 crash() { kill -KILL $member; wait $member || true; }
 quietly() { "$anneal" "$@" >/dev/null 2>&1; }
@@ -294,6 +297,7 @@ mkdir killed; cp -r stopped/data killed; data=killed/data
 echo busy >&2; serve; busy; say killed; crash
 until [ -z "$(pgrep -f "mktemp $world")" ]; do sleep 0.2; done # commands exit with their member
 cp -r host world killed
+record_plans
 rm -f ./*/data/LOCK ./*/data/*/LOG* ./*/data/*/*/LOG*
-tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed | xz -9e >"$kept/directories.tar.xz"
+tar c --sort=name --owner=0 --group=0 --mtime=@0 stopped killed planned | xz -9e >"$kept/directories.tar.xz"
 ls -l "$kept/directories.tar.xz" >&2

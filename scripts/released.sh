@@ -4,7 +4,7 @@
 # history and cached under CARGO_TARGET_DIR.
 set -euo pipefail
 cd "$(dirname "$0")/.."
-commit=${RELEASE:-4b966fbe}
+commit=${RELEASE:-9944062c}
 [ -z "${RELEASED:-}" ] || { realpath "$RELEASED"; exit; }
 target=$(realpath -m "${CARGO_TARGET_DIR:-target}")
 home=$target/released/$commit

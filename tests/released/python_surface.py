@@ -11,6 +11,7 @@ import typing
 from collections.abc import Iterator
 
 import anneal
+import anneal.testing
 
 INSTANCE_ATTRIBUTE = re.compile(r"^ +self\.(\w+)(?:: [^=\n]+)? = ", re.MULTILINE)
 PUBLIC_DUNDERS = re.compile(r"__(init|call|a?enter|a?exit|await|a?iter|getitem|getattr|len|contains)__")
@@ -61,8 +62,9 @@ def class_facts(name: str, cls: type) -> Iterator[str]:
 
 def facts() -> Iterator[str]:
     """Describe every exported name, and the flags of `python -m anneal worker`."""
-    for name in anneal.__all__:
-        value = getattr(anneal, name)
+    exports = {name: getattr(anneal, name) for name in anneal.__all__}
+    exports |= {f"testing.{name}": getattr(anneal.testing, name) for name in anneal.testing.__all__}
+    for name, value in exports.items():
         yield f"{name} is exported"
         yield from class_facts(name, value) if inspect.isclass(value) else function_facts(name, value)
     usage = subprocess.check_output([sys.executable, "-m", "anneal", "worker", "--help"], text=True)

@@ -5,6 +5,11 @@
 mod embedding_4b966fbe;
 #[path = "../../../tests/released/4b966fbe/provider.rs"]
 mod provider_4b966fbe;
+#[path = "../../../tests/released/9944062c/provider.rs"]
+mod provider_9944062c;
+
+// This provider only has to compile.
+const _: &dyn anneal_provider::Provider = &provider_9944062c::Custom;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn custom_providers_written_for_4b966fbe_still_converge() {

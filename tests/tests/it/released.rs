@@ -3,6 +3,8 @@
 //! Every stack must be reported as it was at the time, and interrupted work must finish without
 //! losing or duplicating objects. `tests/released/README.md` explains how to record a new release.
 
+mod planned;
+
 use std::{
     fs::{self, File},
     os::unix::fs::MetadataExt,
@@ -10,7 +12,9 @@ use std::{
     process::Command,
 };
 
-use anneal_tests::{Anneal, Launch, MemberProcess, TEST_TIMEOUT, eventually, free_address};
+use anneal_tests::{
+    Anneal, Launch, MemberProcess, TEST_TIMEOUT, Variables, eventually, free_address,
+};
 use rustix::fs::{FlockOperation, flock};
 use serde_json::{Map, Value};
 use tempfile::TempDir;
@@ -42,9 +46,13 @@ impl ObjectDirectory {
         }
     }
 
-    /// Removes all leftover objects, including those of a killed test run.
+    /// Removes all leftover files, including those of a killed test run. Keeps the root directory,
+    /// which carries the lock.
     fn clear(&self) {
-        let _ = fs::remove_dir_all(self.path());
+        for entry in fs::read_dir(OBJECTS_ROOT).expect("the root is readable") {
+            let path = entry.expect("an entry").path();
+            let _ = fs::remove_dir_all(&path).or_else(|_| fs::remove_file(&path));
+        }
         fs::create_dir(self.path()).expect("the object directory can be created");
     }
 
@@ -87,14 +95,36 @@ struct Recording {
     /// that time, and the optional `host/` holds the providers' records of them.
     home: PathBuf,
     recorded_output: Map<String, Value>,
+    /// The member's environment.
+    variables: Variables,
 }
 
-/// Runs `test` on each data directory that was saved from an earlier release. Each run starts with
-/// an empty object directory.
-///
-/// If `with_busy` is true, uses only the directories that contain the `BUSY` stack, whose actions
-/// were interrupted. Otherwise uses only the other directories.
-fn for_each_recording(with_busy: bool, test: impl Fn(&mut Recording, &ObjectDirectory)) {
+/// The state in which an earlier release left a data directory.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Kind {
+    /// The member was stopped cleanly.
+    Stopped,
+    /// The member was killed while it was creating the `BUSY` stack.
+    Killed,
+    /// The member was killed with unfinished plans and reviews.
+    Planned,
+}
+
+impl Kind {
+    fn of(recorded: &Map<String, Value>) -> Self {
+        if recorded.contains_key(BUSY) {
+            Self::Killed
+        } else if recorded.contains_key("default/tf-killed") {
+            Self::Planned
+        } else {
+            Self::Stopped
+        }
+    }
+}
+
+/// Runs `test` on each data directory of this `kind` that was saved from an earlier release. Each
+/// run starts with an empty object directory.
+fn for_each_recording(kind: Kind, test: impl Fn(&mut Recording, &ObjectDirectory)) {
     let objects = ObjectDirectory::lock();
     let mut count = 0;
     for release in directories(&Path::new(env!("CARGO_MANIFEST_DIR")).join("released")) {
@@ -109,13 +139,15 @@ fn for_each_recording(with_busy: bool, test: impl Fn(&mut Recording, &ObjectDire
         for home in directories(unpacked.path()) {
             let text = fs::read(home.join("said.json")).expect("the recorded output is readable");
             let recorded: Map<String, Value> = serde_json::from_slice(&text).expect("JSON");
-            if recorded.contains_key(BUSY) != with_busy {
+            if Kind::of(&recorded) != kind {
                 continue;
             }
             println!("{}: {}", release.display(), home.display());
             objects.clear();
             count += 1;
+            let host_dir = home.join("host").display().to_string();
             let mut directory = Recording {
+                variables: vec![("ANNEAL_HOST_DIR".to_owned(), host_dir)],
                 member: None,
                 listen: free_address(),
                 home,
@@ -135,12 +167,16 @@ fn directories(root: &Path) -> Vec<PathBuf> {
     subdirectories
 }
 
+fn copy_directory(from: &Path, to: &Path) {
+    let copied = Command::new("cp").arg("-rT").args([from, to]).status();
+    assert!(copied.expect("cp runs").success());
+}
+
 impl Recording {
     fn start(&mut self, flags: &[&str]) -> Anneal {
-        let host_dir = self.home.join("host").display().to_string();
         let launch = Launch {
             listen: self.listen.clone(),
-            variables: vec![("ANNEAL_HOST_DIR".to_owned(), host_dir)],
+            variables: self.variables.clone(),
             ..Launch::new(self.home.join("data"))
         };
         let launch = launch.with_flags(&["--host-id", "released-host"]);
@@ -220,21 +256,25 @@ fn stack_snapshot(anneal: &Anneal, stack: &str) -> Value {
 /// with `--capacity 0`, so that no action can change the stacks.
 fn assert_output_unchanged(recording: &mut Recording) {
     let anneal = recording.start(&["--capacity", "0"]);
+    assert_stacks_unchanged(recording, &anneal);
+    recording.stop();
+}
+
+fn assert_stacks_unchanged(recording: &Recording, anneal: &Anneal) {
     let mut mismatches = Vec::new();
     for (stack, old) in &recording.recorded_output {
         // Skip stacks that were still converging when the earlier release's CLI output was saved.
         // They changed afterwards, so that output does not match the saved data directory.
         if old["stack"]["status"] != "converging" {
-            collect_differences(stack, old, &stack_snapshot(&anneal, stack), &mut mismatches);
+            collect_differences(stack, old, &stack_snapshot(anneal, stack), &mut mismatches);
         }
     }
     assert!(mismatches.is_empty(), "{}", mismatches.join("\n"));
-    recording.stop();
 }
 
 #[test]
 fn cleanly_stopped_directory_is_unchanged_and_still_works() {
-    for_each_recording(false, |recording, objects| {
+    for_each_recording(Kind::Stopped, |recording, objects| {
         assert_output_unchanged(recording);
         let anneal = recording.start(&[]);
 
@@ -294,14 +334,10 @@ const BUSY: &str = "default/busy";
 
 #[test]
 fn killed_directory_finishes_work_without_loss_or_duplicates() {
-    for_each_recording(true, |recording, objects| {
+    for_each_recording(Kind::Killed, |recording, objects| {
         assert_output_unchanged(recording);
         if recording.home.join("world").exists() {
-            let copied = Command::new("cp")
-                .arg("-rT")
-                .args([recording.home.join("world"), objects.path()])
-                .status();
-            assert!(copied.expect("cp runs").success());
+            copy_directory(&recording.home.join("world"), &objects.path());
         } else {
             reconstruct_objects(recording, objects);
         }

@@ -12,6 +12,7 @@ use std::{
     process::Command,
 };
 
+use anneal_seal::{Master, Seals};
 use bytes::Bytes;
 use openraft::{
     EntryPayload,
@@ -79,18 +80,20 @@ fn directories(root: &Path) -> io::Result<Vec<PathBuf>> {
 /// with each state snapshot from that release. Returns the number of snapshots compared.
 async fn replay_and_compare(directory: &Path) -> Result<usize, String> {
     let to_message = |error: io::Error| error.to_string();
+    let seals = open_seals(directory).map_err(to_message)?;
     let mut states = vec![directory.join("data/state")];
     if directory.join("stops").exists() {
         states.extend(directories(&directory.join("stops")).map_err(to_message)?);
     }
     let written = states
         .iter()
-        .map(|path| read_recorded_state(path))
+        .map(|path| read_recorded_state(path, &seals))
         .collect::<io::Result<Vec<_>>>();
     let mut written = written.map_err(to_message)?;
     written.sort_by_key(|written| written.index);
 
-    let log = LogStore::open(&directory.join("data/raft"), CACHE_BYTES).map_err(to_message)?;
+    let log = LogStore::open_sealed(&directory.join("data/raft"), CACHE_BYTES, &seals)
+        .map_err(to_message)?;
     assert_eq!(
         log.purged(),
         None,
@@ -118,8 +121,19 @@ async fn replay_and_compare(directory: &Path) -> Result<usize, String> {
     Ok(written.len())
 }
 
-fn read_recorded_state(state: &Path) -> io::Result<RecordedState> {
-    let store = StateStore::open(state, &key::FAMILIES)?;
+/// Returns the data keys of a recording, which has none unless it includes a master key. Rows are
+/// compared after decryption.
+fn open_seals(directory: &Path) -> io::Result<Seals> {
+    let key_file = directory.join("root/key");
+    if !key_file.exists() {
+        return Ok(Seals::default());
+    }
+    let masters = Master::parse_list(&fs::read_to_string(key_file)?).map_err(io::Error::other)?;
+    Seals::open(&directory.join("data/KEYS"), &masters).map_err(io::Error::other)
+}
+
+fn read_recorded_state(state: &Path, seals: &Seals) -> io::Result<RecordedState> {
+    let store = StateStore::open_sealed(state, &key::FAMILIES, seals)?;
     Ok(RecordedState {
         index: store.position()?.index(),
         rows: all_rows(&store)?,

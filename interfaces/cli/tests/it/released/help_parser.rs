@@ -81,6 +81,13 @@ fn sample_value(owner: &str, placeholder: &str) -> String {
         ("--on-failure", _) => "halt",
         ("--drift", _) => "report",
         ("--phase", _) => "failed",
+        ("--lockfile", _) => "readonly",
+        ("--preset", _) => "restricted",
+        ("--host-access", _) => "deny",
+        ("--require-approval", _) => "always",
+        ("--clear", "RULE") => "pool",
+        ("--format", "FORMAT") => "json",
+        ("--event", _) => "failed",
         ("completion", _) => "bash",
         // The remaining placeholders are names, which accept any value.
         _ => "1",

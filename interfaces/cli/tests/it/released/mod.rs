@@ -9,9 +9,12 @@ mod help_parser;
 
 #[path = "../../../../../tests/released/4b966fbe/client.rs"]
 mod client_of_4b966fbe;
+#[path = "../../../../../tests/released/9944062c/client.rs"]
+mod client_of_9944062c;
 #[path = "../../../../../tests/released/ece02ab/client.rs"]
 mod client_of_ece02ab;
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
 
 use crate::canned::CannedCluster;
@@ -54,7 +57,8 @@ fn usage_error(arguments: &[&str]) -> Option<String> {
 fn released_commands_and_flags_are_still_accepted() {
     let unknown_flag = usage_error(&["stack", "show", "--made-up"]);
     assert!(unknown_flag.is_some(), "an unknown flag must be rejected");
-    let mut broken = Vec::new();
+    // Releases share most of their command lines, and each check starts a process.
+    let mut distinct = BTreeSet::new();
     for release in releases() {
         let help = read_recording(&release, "help.txt");
         let extra = read_recording(&release, "also_taken.txt");
@@ -64,11 +68,13 @@ fn released_commands_and_flags_are_still_accepted() {
             .chain(extra.map(str::to_owned))
             .collect();
         assert!(lines.len() > 80, "{}: {lines:?}", release.display());
-        for line in lines {
-            let words: Vec<&str> = line.split_whitespace().collect();
-            if let Some(error) = usage_error(&words) {
-                broken.push(format!("anneal {line}\n{error}"));
-            }
+        distinct.extend(lines);
+    }
+    let mut broken = Vec::new();
+    for line in distinct {
+        let words: Vec<&str> = line.split_whitespace().collect();
+        if let Some(error) = usage_error(&words) {
+            broken.push(format!("anneal {line}\n{error}"));
         }
     }
     assert!(
@@ -80,14 +86,16 @@ fn released_commands_and_flags_are_still_accepted() {
 
 #[test]
 fn released_environment_variables_are_still_documented() {
+    let mut current_variables = BTreeMap::new();
     let mut broken = Vec::new();
     for release in releases() {
         let help = read_recording(&release, "help.txt");
         for (command, help_text) in blocks(&help) {
             let words: Vec<&str> = command.split_whitespace().collect();
-            let current = anneal(&words).stdout;
-            let current = help_parser::variables(&current);
-            for variable in help_parser::variables(help_text).difference(&current) {
+            let current = current_variables
+                .entry(command.to_owned())
+                .or_insert_with(|| help_parser::variables(&anneal(&words).stdout));
+            for variable in help_parser::variables(help_text).difference(current) {
                 broken.push(format!("anneal {command}: {variable}"));
             }
         }
@@ -111,6 +119,8 @@ fn released_exit_codes_and_json_fields_are_preserved() {
     let cluster = CannedCluster::start();
     let directory = tempfile::tempdir().expect("a directory");
     std::fs::write(directory.path().join("stack.yaml"), answers::TEMPLATE).expect("a template");
+    // The canned cluster has no state, so a command that several releases recorded runs only once.
+    let mut current_outputs = BTreeMap::new();
     let mut broken = Vec::new();
     for release in releases() {
         let text = read_recording(&release, "answers.txt");
@@ -118,9 +128,11 @@ fn released_exit_codes_and_json_fields_are_preserved() {
             let endpoint = cluster.endpoint();
             let mut arguments: Vec<&str> = command_line.split_whitespace().collect();
             arguments.extend(["--endpoints", &endpoint]);
-            let current = anneal_in(directory.path(), &arguments);
+            let current = current_outputs
+                .entry(command_line.to_owned())
+                .or_insert_with(|| anneal_in(directory.path(), &arguments));
             let mut regressions =
-                answers::find_regressions(&answers::RecordedOutput::parse(old), &current);
+                answers::find_regressions(&answers::RecordedOutput::parse(old), current);
             regressions.retain(|regressions| {
                 let is_corrected = |entry: &&(&str, &str)| {
                     command_line.starts_with(entry.0) && regressions.starts_with(entry.1)
@@ -146,8 +158,8 @@ async fn released_client_programs_still_compile_and_run() {
     let cluster = CannedCluster::start();
     let result = client_of_ece02ab::run(&cluster.endpoint()).await;
     result.expect("the client program of ece02ab succeeds");
-    // This program only has to compile.
-    let _ = client_of_4b966fbe::program;
+    // These programs only have to compile.
+    let _ = (client_of_4b966fbe::program, client_of_9944062c::program);
 }
 
 #[test]
