@@ -67,7 +67,7 @@ pub(crate) struct Session {
     pub(crate) client: Client,
     embedded: Option<Embedded>,
     /// Set once the command has checked whether other stacks in the local state have unfinished
-    /// work, so that the warning is printed only once.
+    /// work, so that the note is printed only once.
     pub(crate) other_stacks_checked: OnceLock<()>,
 }
 

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
 
+use anneal_node::dispatch::StackGate;
 use anneal_node::member::{Config, Member, MemberError};
 use anneal_node::replica::{Replica, ReplicaConfig};
 use anneal_node::storage::directory::DirectoryError;
@@ -45,17 +46,18 @@ const LEVEL_UPGRADE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Controls whether, and when, the embedded member may read and change real objects. The embedded
 /// member is the cluster member that runs inside the CLI process to serve local state.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+///
+/// With every purpose, the member works only on the stacks that a request has changed or resumed
+/// since the member started. The unfinished work of other stacks stays pending.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum Purpose {
     /// The embedded member serves reads and commits changes to its log, but creates, updates and
     /// deletes no objects.
+    #[default]
     RequestOnly,
     /// The embedded member reads the actual state of objects, for example for a plan, but never
     /// creates, updates or deletes them.
     ReadObjects,
-    /// The embedded member starts creating, updating and deleting resources as soon as it is
-    /// running.
-    Execute,
     /// The embedded member accepts requests, but runs no actions until
     /// [`Embedded::start_executing`] is called.
     ///
@@ -79,7 +81,7 @@ impl Purpose {
 
     /// Returns `true` if the command needs a member that executes actions.
     pub(crate) fn executes_actions(self) -> bool {
-        matches!(self, Self::Execute | Self::ChangeThenExecute)
+        self == Self::ChangeThenExecute
     }
 }
 
@@ -170,8 +172,8 @@ impl Embedded {
         &self.address
     }
 
-    /// Lets the embedded member start working on resources. A member opened with
-    /// [`Purpose::ChangeThenExecute`] accepts requests, but runs no actions until this call.
+    /// Lets the embedded member work on the stacks that requests change or resume. Until this call,
+    /// the member accepts requests, but runs no actions.
     pub(crate) fn start_executing(&self) {
         let config = self.member.as_ref().map(|it| &it.context().config);
         if let Some(after) = config.and_then(|config| config.assigns_after.as_ref()) {
@@ -225,10 +227,11 @@ async fn start(purpose: Purpose, templates: TemplateLimits) -> Result<Embedded, 
         election_max: ELECTION.1,
         ..ReplicaConfig::default()
     };
+    config.assigns_after = Some(Arc::default());
+    config.stack_gate = Some(StackGate::default());
     match purpose {
         Purpose::RequestOnly => config.capacity = 0,
-        Purpose::ReadObjects | Purpose::Execute | Purpose::ChangeThenExecute => {
-            config.assigns_after = (purpose != Purpose::Execute).then(Arc::default);
+        Purpose::ReadObjects | Purpose::ChangeThenExecute => {
             // Enable the newest features immediately. A cluster normally delays raising its feature
             // level, because older releases cannot join afterwards. An embedded cluster has no
             // older members.

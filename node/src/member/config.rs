@@ -3,7 +3,10 @@
 use std::{net::ToSocketAddrs, path::PathBuf, sync::Arc, time::Duration};
 
 use anneal_api::access::{external_user::Identities, oidc};
-use anneal_runtime::{dispatch::HistoryLimits, lease::table::LeaseSettings};
+use anneal_runtime::{
+    dispatch::{HistoryLimits, StackGate},
+    lease::table::LeaseSettings,
+};
 use anneal_statemachine::command::Settings;
 use anneal_store::{
     backup::BackupSchedule,
@@ -53,6 +56,9 @@ pub struct Config {
     /// Optional gate that delays dispatch. While the cell is unset, this member assigns no actions
     /// even if it is the leader.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
+    /// If set, this member assigns a stack's actions only after a client has changed or resumed
+    /// the stack through this member. Only for a cluster with a single member.
+    pub stack_gate: Option<StackGate>,
     /// TLS certificate and key files. `None` disables TLS.
     pub tls: Option<TlsFiles>,
     /// Source of the key for encryption at rest. `None` disables encryption.
@@ -107,6 +113,7 @@ impl Config {
             labels: Vec::new(),
             capacity: CAPACITY,
             assigns_after: None,
+            stack_gate: None,
             tls: None,
             any_certificate: false,
             encryption: None,

@@ -133,6 +133,7 @@ fn runtime_context(context: &Context) -> engine::Context {
         leases: config.leases,
         history: config.history,
         assigns_after: config.assigns_after.clone(),
+        stack_gate: config.stack_gate.clone(),
         replaced_along: plan_cascade,
         prepare_host: directories::prepare_host(&context.replica),
         draining: context.draining.subscribe(),
@@ -150,6 +151,7 @@ fn api_context(context: &Context) -> service::Context {
         before: Arc::clone(&context.before),
         address: context.address.clone(),
         sessions: context.sessions.clone(),
+        stack_gate: context.config.stack_gate.clone(),
         stop: context.stop.clone(),
     }
 }

@@ -85,7 +85,10 @@ pub(super) async fn confirm_template(
     };
     let warning = warning(mismatch, request, plan.summary.delete, "up");
     if !confirm::is_attended() {
-        output::note(&warning);
+        output::note(&format!(
+            "{warning}\n  continuing, because there is no terminal to ask on; to review a change \
+             first, use `anneal apply`"
+        ));
         return Ok(());
     }
     confirmation.show(ctx, &plan.render())?;
@@ -121,18 +124,15 @@ pub(super) async fn warn_about_template(
 fn warning(mismatch: Mismatch, request: &PlanRequest, deleted: u64, verb: &str) -> String {
     let (file, stack) = (&request.submission.document.name, request.stack());
     let deleted = text::pluralize(deleted, "resource");
-    let (advice, name) = match verb {
-        "up" => ("; if intended, pass --yes", "NAME"),
-        _ => ("", "--stack NAME"),
-    };
+    let name = if verb == "up" { "NAME" } else { "--stack NAME" };
     match mismatch {
         Mismatch::Empty => format!(
             "warning: {file} declares no resources\n  \
-             this empties stack {stack} by deleting {deleted}{advice}"
+             this empties stack {stack} by deleting {deleted}"
         ),
         Mismatch::Unrelated => format!(
             "warning: stack {stack} already exists, and may belong to another project\n  \
-             applying {file} deletes {deleted} from the existing stack{advice}\n  \
+             applying {file} deletes {deleted} from the existing stack\n  \
              to create a separate stack, run `anneal {verb} {name} -f {file}`"
         ),
     }

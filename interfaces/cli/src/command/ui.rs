@@ -14,6 +14,7 @@ use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
+use crate::follow::note_unfinished_stacks;
 use crate::interrupt::Interrupts;
 use crate::output::{self, Out};
 
@@ -49,10 +50,13 @@ struct SignInJson {
 impl Ui {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
         // If another process is running the embedded member, connect to that member instead.
-        let session = match ctx.open(Purpose::Execute).await {
+        let session = match ctx.open(Purpose::ChangeThenExecute).await {
             Ok(session) => session,
             Err(_) => ctx.open(Purpose::RequestOnly).await?,
         };
+        // No action starts yet: the member works on a stack only after the browser or another
+        // command has changed or resumed that stack.
+        session.start_executing();
         session.share_member();
         let outcome = async {
             let signed_in = session.client.sign_in().await.map_err(failure)?;
@@ -71,6 +75,7 @@ impl Ui {
                 open(&url).await;
             }
             if !session.continues_in_background() {
+                note_unfinished_stacks(&session, None).await;
                 output::note("serving the web UI; press Ctrl-C to stop");
                 Interrupts::listen()?.next().await;
             }

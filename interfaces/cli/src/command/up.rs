@@ -21,7 +21,7 @@ use crate::embedded::Purpose;
 use crate::exit::Outcome;
 use crate::follow::{
     ChangeSummary, CommittedChange, Headline, RefreshResult, finish_with_goal, is_untouched_since,
-    refresh_stack, report_interrupted, report_reached, warn_about_other_stacks,
+    note_other_stacks, refresh_stack, report_interrupted, report_reached,
 };
 use crate::interrupt::Interrupts;
 use crate::submission::TemplateBundle;
@@ -140,7 +140,7 @@ async fn refresh_and_wait(
     refresh_enabled: bool,
     wait_mode: WaitMode,
 ) -> Outcome {
-    warn_about_other_stacks(session, stack).await;
+    note_other_stacks(session, stack).await;
     // With local state, the member in this process has not run any actions yet. Let the member
     // start now, because the drift check below needs it to read the objects.
     session.start_executing();

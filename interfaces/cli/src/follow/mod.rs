@@ -28,7 +28,7 @@ use crate::interrupt::Interrupts;
 use crate::output::progress::Progress;
 
 pub(crate) use notes::{inspect_stack, note_held_actions};
-pub(crate) use other_stacks::{reject_unfinished_stacks, warn_about_other_stacks};
+pub(crate) use other_stacks::{note_other_stacks, note_unfinished_stacks, resume_hint};
 use refresh::refresh_and_fetch;
 pub(crate) use refresh::{RefreshResult, refresh_stack};
 pub(crate) use report::{Headline, note_unfinished_work, report_reached};
@@ -234,7 +234,7 @@ pub(crate) async fn finish_with_goal(
     if wait_mode == WaitMode::UntilCommitted {
         return report::report_committed(ctx, session, &change, goal).await;
     }
-    warn_about_other_stacks(session, change.stack).await;
+    note_other_stacks(session, change.stack).await;
     session.start_executing();
     let progress = || match ctx.format() {
         OutputFormat::Table => Progress::on_stdout(ctx.progress_interval()),

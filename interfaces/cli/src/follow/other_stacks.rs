@@ -1,70 +1,49 @@
-//! Warns that a command will also resume unfinished work on other stacks.
+//! Tells the user about unfinished work that a command leaves alone.
 //!
-//! With local state, the CLI runs a cluster member in its own process. That member works on every
-//! stack in the state, not only on the stack that the command names.
+//! With local state, the CLI runs a cluster member in its own process. That member works only on
+//! the stacks that the command changes, so the work of any other stack stays pending.
 
 use anneal_client::{StackName, v1};
 
 use crate::context::Session;
-use crate::exit::{Failure, Outcome};
 use crate::output::{self, text};
 
-/// Warns about each stack other than `stack` that has unfinished work, because the embedded member
-/// will resume that work too. Prints at most one warning per session.
-pub(crate) async fn warn_about_other_stacks(session: &Session, stack: &StackName) {
+/// Prints a note for each stack other than `stack` that has unfinished work.
+pub(crate) async fn note_other_stacks(session: &Session, stack: &StackName) {
+    note_unfinished_stacks(session, Some(stack)).await;
+}
+
+/// Prints a note for each stack in the local state that has unfinished work, apart from `except`.
+/// Prints the notes at most once per session.
+pub(crate) async fn note_unfinished_stacks(session: &Session, except: Option<&StackName>) {
     if !session.owns_member() || session.other_stacks_checked.set(()).is_err() {
         return;
     }
-    for (name, work) in unfinished_stacks(session, stack).await {
-        output::note(&format!(
-            "warning: {work}\n  \
-             with local state, changing stack {stack} also resumes the actions of stack \
-             {name}\n  \
-             to prevent this, first run: anneal stack pause {}",
-            text::stack_arguments(&name)
-        ));
-    }
-}
-
-/// Fails if any other stack in the local state has unfinished work.
-///
-/// Changing `stack` would also resume that work, using this command's credentials, which may be
-/// wrong for the other stack. For example, Terraform workspaces share a local state but usually
-/// need different credentials.
-pub(crate) async fn reject_unfinished_stacks(session: &Session, stack: &StackName) -> Outcome {
-    if !session.owns_member() {
-        return Ok(());
-    }
-    let Some((name, work)) = unfinished_stacks(session, stack).await.into_iter().next() else {
-        return Ok(());
-    };
-    Err(Failure::with_hint(
-        format!(
-            "{work}; nothing was changed. With local state, all stacks share one process, so \
-             this command would also resume stack {name}, possibly with the wrong credentials"
-        ),
-        format!(
-            "finish that change first, or run: anneal stack pause {}",
-            text::stack_arguments(&name)
-        ),
-    ))
-}
-
-/// Returns each stack other than `stack` that has pending work, with a description of the work.
-async fn unfinished_stacks(session: &Session, stack: &StackName) -> Vec<(StackName, String)> {
     // Ignore errors here. If the member is unavailable, the command's own requests report the
     // error.
     let stacks = session.client.list_stacks(None, true).all().await;
-    let unfinished = stacks.unwrap_or_default().into_iter().filter_map(|other| {
-        let name = StackName::within(&other.namespace, &other.name);
-        let work = pending_work(&name, &other).filter(|_| name != *stack)?;
-        Some((name, work))
-    });
-    unfinished.collect()
+    for stack in stacks.unwrap_or_default() {
+        let name = StackName::within(&stack.namespace, &stack.name);
+        if let Some(work) = pending_work(&name, &stack).filter(|_| Some(&name) != except) {
+            output::note(&format!(
+                "note: {work}, which this command does not resume\n  {}",
+                resume_hint(&name, &stack)
+            ));
+        }
+    }
 }
 
-/// Describes the unfinished work that a running member would resume on `stack`. Returns `None` if
-/// the stack has no such work.
+/// Returns a hint with the command that resumes the unfinished work of `stack`.
+pub(crate) fn resume_hint(name: &StackName, stack: &v1::Stack) -> String {
+    let name = text::stack_arguments(name);
+    match stack.status.as_str() {
+        "deleting" => format!("to resume the deletion, run: anneal stack delete {name} --wait"),
+        _ => format!("to resume the change, run: anneal stack resume {name} --wait"),
+    }
+}
+
+/// Describes the unfinished work of `stack`. Returns `None` if the stack has no such work, or is
+/// paused.
 fn pending_work(name: &StackName, stack: &v1::Stack) -> Option<String> {
     let counts = stack.counts.unwrap_or_default();
     let resources = |count| text::pluralize(count, "resource");
@@ -83,7 +62,7 @@ fn pending_work(name: &StackName, stack: &v1::Stack) -> Option<String> {
         // `unwanted` counts the resources to delete, and `held` counts the actions that await
         // approval. Deletions that await approval do not start on their own, so exclude them.
         "failed" if counts.failed > 0 || counts.unwanted > stack.held => Some(format!(
-            "stack {name} has actions that failed and will be retried ({} pending)",
+            "stack {name} has actions that failed ({} pending)",
             resources(unsettled)
         )),
         _ => None,

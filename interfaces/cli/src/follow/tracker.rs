@@ -11,6 +11,9 @@ use super::summary::ChangeSummary;
 /// first failures show the root cause.
 const MAX_RECORDED_FAILURES: usize = 20;
 
+/// Message code of the event that announces a rollback.
+const ROLLED_BACK_CODE: &str = "rolled_back";
+
 /// Tracks the progress of a submitted change by processing the stack's events.
 #[derive(Debug, Default)]
 pub(super) struct ChangeTracker {
@@ -139,7 +142,8 @@ fn is_rollback(event: &v1::Event) -> bool {
         // FROZEN: do not change this string. The first release (commit `ece02ab`) sends no revision
         // number, so its rollback events can be recognized only by their text.
         0 => event.text.contains("back to revision"),
-        _ => event.back_to > 0,
+        // `back_to` is also 0 for a rollback to revision 0, the empty stack.
+        _ => event.back_to > 0 || event.code == ROLLED_BACK_CODE,
     }
 }
 

@@ -14,7 +14,7 @@ use tonic::Status;
 
 use super::{
     Api, coded::coded, mask::MASK, page_token, resource::is_secret_id, reviews::Unplanned,
-    stacks::parse_target, submissions::change_reply,
+    stacks::parse_target,
 };
 use crate::{
     access::{disclosure::Disclosure, permit::Permit},
@@ -91,10 +91,7 @@ impl Api {
             })
         };
         let outcome = self.submitter.commit_stack_command(&target, command).await;
-        Ok(change_reply(SubmitOutcome {
-            changed,
-            ..outcome.map_err(to_status)?
-        }))
+        self.start_work(outcome.map(|outcome| SubmitOutcome { changed, ..outcome }))
     }
 }
 

@@ -3,7 +3,7 @@
 use anneal_planner::submitter::find_leftovers;
 use anneal_proto::v1;
 use anneal_runtime::observe::{CheckError, DriftReport, Observer};
-use anneal_statemachine::{StateMachine, id::StackId};
+use anneal_statemachine::{StateMachine, id::StackId, view::Status as StackStatus};
 use tonic::Status;
 
 use super::{Api, coded::check_failure, operations, reads::outage_status};
@@ -16,6 +16,11 @@ impl Api {
         message: &v1::StackVerbRequest,
     ) -> Result<v1::CheckReply, Status> {
         let (stack, observer) = self.stack_and_observer(message).await?;
+        // A check may repair the drift that it finds, but must not resume unfinished work.
+        let status = self.replica.read(|state| Some(state.stack(stack)?.status));
+        if status == Some(StackStatus::Converged) {
+            self.open_gate(stack);
+        }
         let checked = self.check_result(observer.check(stack).await).await?;
         operations::record_check(self, message, &checked).await;
         let mut reply = check_reply(checked);

@@ -49,6 +49,7 @@ mod signals;
 mod source_stacks;
 mod stack;
 mod stack_action;
+mod stack_gate;
 mod stacks;
 mod submissions;
 mod template;
@@ -67,7 +68,7 @@ use anneal_proto::v1::{
     webhooks_server::WebhooksServer,
 };
 use anneal_provider::Registry;
-use anneal_runtime::{host::Host, observe::Observer};
+use anneal_runtime::{dispatch::StackGate, host::Host, observe::Observer};
 use anneal_store::replica::Replica;
 use tokio::sync::watch as tokio_watch;
 use tokio_util::sync::CancellationToken;
@@ -106,6 +107,8 @@ pub(crate) struct Api {
     pub(crate) address: Arc<str>,
     /// Web UI sessions on this member.
     pub(crate) sessions: Sessions,
+    /// If set, the gate to open for each stack that a client changes or resumes.
+    pub(crate) stack_gate: Option<StackGate>,
     /// Cancelled when the member shuts down, which ends long-lived streams.
     pub(crate) stop: CancellationToken,
 }
@@ -128,6 +131,8 @@ pub struct Context {
     pub address: String,
     /// Browser sessions, shared with the listener.
     pub sessions: Sessions,
+    /// If set, the gate to open for each stack that a client changes or resumes.
+    pub stack_gate: Option<StackGate>,
     /// Cancelled when the member shuts down.
     pub stop: CancellationToken,
 }
@@ -153,6 +158,7 @@ pub fn mount(
         previous_addresses: context.before,
         address: context.address.into(),
         sessions: context.sessions,
+        stack_gate: context.stack_gate,
         stop: context.stop.clone(),
     };
     let output_reader = Arc::new(api.clone());

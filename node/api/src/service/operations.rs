@@ -97,7 +97,7 @@ pub(super) async fn mark_health(api: &Api, message: v1::MarkHealthRequest) -> Ch
             with_next_change,
         })
         .await;
-    outcome.map(change_reply).map_err(to_status)
+    api.start_work(outcome)
 }
 
 fn snapshot_target(message: &v1::SnapshotRequest) -> Result<ChangeContext, Status> {
@@ -150,7 +150,7 @@ pub(super) async fn restore_snapshot(api: &Api, message: &v1::SnapshotRequest) -
     let id = request_id(&message.snapshot).map_err(|_| invalid_argument(NO_SNAPSHOT))?;
     api.check_unplanned(&target, Unplanned::Restore).await?;
     let outcome = api.submitter.restore(&target, id).await;
-    outcome.map(change_reply).map_err(to_status)
+    api.start_work(outcome)
 }
 
 pub(super) async fn delete_snapshot(api: &Api, message: &v1::SnapshotRequest) -> ChangeResult {

@@ -25,7 +25,6 @@ use super::{
     restart,
     reviews::Unplanned,
     stacks::{on_leader, parse_target},
-    submissions::change_reply,
 };
 use crate::{
     access::{
@@ -118,7 +117,7 @@ impl Resources for Api {
                 resource,
             })
             .await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn resolve(
@@ -158,7 +157,7 @@ impl Resources for Api {
                 physical_id,
             })
             .await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn import(
@@ -194,7 +193,7 @@ impl Resources for Api {
                 items: imports,
             })
             .await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn preview_import(

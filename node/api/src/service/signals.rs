@@ -29,7 +29,6 @@ use super::{
     forward::{CallRoute, route_call},
     reads::{begin_read, retry_if_stack_changed},
     stacks::{on_leader, parse_target},
-    submissions::change_reply,
 };
 use crate::{
     access::{
@@ -241,7 +240,7 @@ impl Signals for Api {
             hook,
         };
         let outcome = self.submitter.commit_stack_command(&target, clear).await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 }
 
@@ -298,11 +297,13 @@ impl Api {
             body,
         };
         let committed = self.submitter.commit_accepted(signal).await;
+        let index = committed.map_err(to_status)?.index;
+        self.open_gate(found.stack);
         Ok(Response::new(v1::ChangeReply {
             stack_id: found.stack.0,
             revision: found.revision.0,
             changed: true,
-            index: committed.map_err(to_status)?.index,
+            index,
         }))
     }
 

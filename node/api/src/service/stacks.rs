@@ -109,11 +109,14 @@ impl Api {
         message: &v1::StackVerbRequest,
         change: Change,
     ) -> Result<Response<v1::ChangeReply>, Status> {
-        let outcome = self
-            .submitter
-            .change(&parse_verb_target(message)?, change)
-            .await;
-        outcome.map(change_reply).map_err(to_status)
+        // A check must not resume the stack's unfinished work.
+        let is_check = matches!(change, Change::BeginCheck);
+        let target = parse_verb_target(message)?;
+        let outcome = self.submitter.change(&target, change).await;
+        if is_check {
+            return outcome.map(change_reply).map_err(to_status);
+        }
+        self.start_work(outcome)
     }
 }
 
@@ -187,7 +190,7 @@ impl Stacks for Api {
         self.check_unplanned(&target, Unplanned::Delete).await?;
         let change = Change::Delete { base: target.base };
         let outcome = self.submitter.change(&target, change).await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn pause(
@@ -210,7 +213,7 @@ impl Stacks for Api {
         let is_suspending = |id| self.replica.read(|state| state.is_suspending(id));
         if now.is_some_and(|now| now.options.suspended || (is_suspending(now.id) && !now.paused)) {
             let outcome = self.submitter.suspend(&target, false).await;
-            return outcome.map(change_reply).map_err(to_status);
+            return self.start_work(outcome);
         }
         self.submit_verb(&message, Change::Resume).await
     }
@@ -236,7 +239,7 @@ impl Stacks for Api {
                 self.submitter.change(&target, change).await
             }
         };
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn rollback(
@@ -257,7 +260,7 @@ impl Stacks for Api {
         self.check_unplanned(&target, rollback).await?;
         let to = message.to_revision.map(Revision);
         let outcome = self.submitter.rollback(&target, to).await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn check(
@@ -369,7 +372,7 @@ impl Stacks for Api {
         let target = parse_verb_target(&message)?;
         self.check_unplanned(&target, Unplanned::Suspend).await?;
         let outcome = self.submitter.suspend(&target, true).await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn begin_check(
@@ -391,7 +394,7 @@ impl Stacks for Api {
         self.check_unplanned(&target, Unplanned::Abandon).await?;
         let change = Change::Abandon { base: target.base };
         let outcome = self.submitter.change(&target, change).await;
-        outcome.map(change_reply).map_err(to_status)
+        self.start_work(outcome)
     }
 
     async fn export(

@@ -96,7 +96,7 @@ impl Api {
         // Respond explicitly on shutdown, so that the client can tell a shutdown from a crash.
         tokio::select! {
             biased;
-            outcome = submit => outcome,
+            outcome = submit => outcome.inspect(|outcome| self.open_gate(outcome.stack)),
             () = self.stop.cancelled() => Err(to_status(stopping())),
         }
     }

@@ -22,6 +22,7 @@ use futures_util::{FutureExt, StreamExt};
 use tokio::sync::broadcast;
 
 use super::candidate::{Candidate, eligible_engines};
+use super::gate::StackGate;
 use super::scheduler::Scheduler;
 use super::select::SelectedWork;
 use crate::lease::hub::EngineHub;
@@ -79,7 +80,11 @@ impl Assigner {
         }
     }
 
-    pub(super) async fn run(mut self) -> Result<(), ProposeError> {
+    pub(super) async fn run(mut self, gate: Option<StackGate>) -> Result<(), ProposeError> {
+        // Without a gate, wait on an unused gate, which never wakes the loop.
+        let watched = gate.clone().unwrap_or_default();
+        let mut opened = watched.subscribe();
+        self.scheduler.set_gate(gate);
         let mut changes = self.replica.changes();
         let mut availability = self.hub.availability();
         self.recount();
@@ -96,6 +101,7 @@ impl Assigner {
                     Err(broadcast::error::RecvError::Closed) => return Ok(()),
                 },
                 _ = availability.changed() => {}
+                _ = opened.changed() => {}
                 () = tokio::time::sleep(wait) => {}
             }
             self.expire_backoffs();

@@ -13,6 +13,7 @@ mod cooldown;
 mod deleted_history;
 mod expansion;
 mod expiry;
+mod gate;
 mod history;
 pub mod load;
 mod overdue;
@@ -27,6 +28,7 @@ pub mod test_clock;
 mod wall_deadlines;
 mod window;
 
+pub use self::gate::StackGate;
 pub use self::history::HistoryLimits;
 pub use self::rollback::AutoReviser;
 
@@ -63,6 +65,8 @@ pub struct Dispatch {
     /// An optional gate that delays the start of dispatching. No action is assigned until the
     /// `SetOnce` is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
+    /// If set, only the actions of the stacks for which this gate is open are assigned.
+    pub stack_gate: Option<StackGate>,
     /// Holds the `EngineHub` for other tasks to use while this member is the leader, and `None`
     /// otherwise.
     pub hub: watch::Sender<Option<Arc<EngineHub>>>,
@@ -152,12 +156,13 @@ impl Dispatch {
         tasks.spawn(run_logged("reports", reports::run(r, l, h, inflow.intake)));
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
         let assigner = assign::Assigner::new(r, l, h, self.registry.clone());
+        let gate = self.stack_gate.clone();
         let after = self.assigns_after.clone();
         tasks.spawn(run_logged("assign", async move {
             if let Some(after) = after {
                 after.wait().await;
             }
-            assigner.run().await
+            assigner.run(gate).await
         }));
         let (r, l, h) = (replica.clone(), leadership.clone(), hub.clone());
         let (observer, observing) = observe::start(

@@ -16,6 +16,7 @@ use anneal_statemachine::view::AssignmentView;
 
 use super::candidate::{Candidate, Candidates};
 use super::cooldown::Cooldowns;
+use super::gate::StackGate;
 use super::load::LoadKind;
 use super::select::{SelectedWork, SelectionContext, Selector};
 
@@ -64,6 +65,11 @@ impl Scheduler {
             chunk_calls: BTreeMap::new(),
             cooldowns: Cooldowns::default(),
         }
+    }
+
+    /// Skips every stack for which `gate` is closed.
+    pub(super) fn set_gate(&mut self, gate: Option<StackGate>) {
+        self.selector.gate = gate;
     }
 
     /// Registers a type declared by a worker.

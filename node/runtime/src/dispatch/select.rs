@@ -25,6 +25,7 @@ use self::profile::{TypeProfile, type_profile};
 use super::bulk::BulkMode;
 pub use super::candidate::Candidate;
 use super::candidate::Candidates;
+use super::gate::StackGate;
 use super::load::{EngineLoads, LoadKind};
 use super::overdue::OverdueQueue;
 use super::rate::RateLimits;
@@ -87,6 +88,7 @@ pub struct Selector {
     stripes: BTreeMap<StackId, stripes::Stripes>,
     profiles: HashMap<Text, TypeProfile>,
     truncated: bool,
+    pub(super) gate: Option<StackGate>,
 }
 
 /// The inputs of one scheduling pass.
@@ -117,6 +119,7 @@ impl Selector {
             stripes: BTreeMap::new(),
             profiles: registry.schemas().map(type_profile).collect(),
             truncated: false,
+            gate: None,
         }
     }
 
@@ -333,7 +336,8 @@ impl Selector {
         credit: i64,
         batch: &mut Batch,
     ) -> bool {
-        if !self.has_capacity_for_stack(ctx, stack, batch) {
+        let is_open = self.gate.as_ref().is_none_or(|gate| gate.is_open(stack));
+        if !is_open || !self.has_capacity_for_stack(ctx, stack, batch) {
             return false;
         }
         let allowance = self.allowance(ctx, stack, batch.share);

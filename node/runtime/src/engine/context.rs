@@ -9,7 +9,7 @@ use tokio::sync::{SetOnce, watch};
 use tokio_util::sync::CancellationToken;
 
 use crate::{
-    dispatch::HistoryLimits,
+    dispatch::{HistoryLimits, StackGate},
     execute::{CascadeLookup, PrepareHost},
     host::Host,
     lease::LeaseSettings,
@@ -44,6 +44,8 @@ pub struct Context {
     /// An optional gate that delays the start of dispatching. No work is assigned until the
     /// `SetOnce` is set.
     pub assigns_after: Option<Arc<SetOnce<()>>>,
+    /// If set, only the actions of the stacks for which this gate is open are assigned.
+    pub stack_gate: Option<StackGate>,
     /// Callback that finds the dependents that must be replaced when an object is replaced.
     pub replaced_along: CascadeLookup,
     /// Updates a stack's files on this host before each action that must run on this host.

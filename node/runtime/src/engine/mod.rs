@@ -98,6 +98,7 @@ pub fn start(
         observation: observe::RefreshSettings::default(),
         history: context.history,
         assigns_after: context.assigns_after.clone(),
+        stack_gate: context.stack_gate.clone(),
         hub,
         observer,
     });

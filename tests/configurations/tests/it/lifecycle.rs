@@ -265,11 +265,9 @@ fn local_apply_does_not_continue_the_work_of_another_stack() {
     );
     project.fails(&["apply", "--yes"]);
     project.write("go", "");
-    let other = ["apply", ".", "--yes", "--stack", "other"];
-    let error = project.fails(&other);
-    assert!(error.contains("anneal stack pause"), "{error}");
-    project.ok(&["stack", "pause", ROOT]);
-    project.ok(&other);
+    project.ok(&["apply", ".", "--yes", "--stack", "other"]);
+    // The provisioner would succeed now, so a resumed stack would have no pending change.
+    project.fails(&["stack", "check", ROOT, "--wait"]);
 }
 
 /// Starts an apply of `a` and its dependent `b`, and returns once the provider has created `a`. The

@@ -13,6 +13,7 @@ use crate::client_error::failure;
 use crate::context::CliContext;
 use crate::embedded::Purpose;
 use crate::exit::Outcome;
+use crate::follow::note_unfinished_stacks;
 use crate::output::listing::Listing;
 use crate::output::{Out, note, text};
 
@@ -96,9 +97,12 @@ pub(super) async fn pause(ctx: &CliContext, client: &Client) -> Outcome {
 
 impl Resume {
     pub(super) async fn run(self, ctx: &CliContext) -> Outcome {
-        let session = ctx.open(Purpose::Execute).await?;
+        let session = ctx.open(Purpose::ReadObjects).await?;
         let outcome = session.unless_interrupted(self.refresh_and_resume(ctx, &session.client));
         let outcome = outcome.await;
+        if !self.preview && matches!(outcome, Ok(Ok(()))) {
+            note_unfinished_stacks(&session, None).await;
+        }
         session.close().await;
         outcome?
     }

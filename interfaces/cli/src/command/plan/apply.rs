@@ -7,7 +7,7 @@ use anneal_client::{Error, Read, StackName};
 use clap::Args;
 
 use super::args::{ChangeArgs, Selection};
-use super::request::{ComputedPlan, PlanRequest, stale_plan};
+use super::request::{ComputedPlan, PlanRequest, Submitted, stale_plan};
 use super::{cluster_id, directory, file};
 use crate::cli::{OutputFormat, RequestTimeout, WaitLimitArgs};
 use crate::client_error::{failure, with_sources};
@@ -19,8 +19,14 @@ use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::warn_about_other_stacks;
-use crate::output::Out;
+use crate::output::{self, Out};
+
+/// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
+/// concurrent change to the stack makes the plan stale.
+const MAX_ATTEMPTS: usize = 5;
+
+pub(super) const REPLANNING_NOTE: &str =
+    "note: the stack has changed since this plan; planning again\n";
 
 const MISSING_PLAN_HINT: &str =
     "to save a plan, run: anneal plan --out FILE\n  to name a stack, pass --stack NAME";
@@ -124,7 +130,7 @@ impl Apply {
                     .into(),
             ));
         }
-        let Some(request) = request else {
+        let Some(mut request) = request else {
             return directory::apply_saved(ctx, (path, &saved), change, flags, &self.execution)
                 .await;
         };
@@ -134,7 +140,14 @@ impl Apply {
         let outcome = async {
             check_cluster(&session, &saved.cluster_id, path).await?;
             let plan = recompute(&session, &request, saved.header.plan_id()).await?;
-            self.execution.review(ctx, &session, request, plan).await
+            match self
+                .execution
+                .review(ctx, &session, &mut request, plan)
+                .await?
+            {
+                Submitted::Applied => Ok(()),
+                Submitted::Stale(failure) => Err(failure),
+            }
         }
         .await;
         session.close().await;
@@ -262,16 +275,37 @@ impl Destroy {
 }
 
 impl Execution {
+    /// Returns how often the command may plan. A new plan needs a new confirmation, so only `--yes`
+    /// allows another attempt.
+    pub(super) fn max_attempts(&self) -> usize {
+        if self.confirmation.yes {
+            MAX_ATTEMPTS
+        } else {
+            1
+        }
+    }
+
     async fn plan_and_apply(
         &self,
         ctx: &CliContext,
         session: Session,
-        request: PlanRequest,
+        mut request: PlanRequest,
     ) -> Outcome {
-        let outcome = match request.compute(&session).await {
-            Ok(plan) => self.review(ctx, &session, request, plan).await,
-            Err(failure) => Err(failure),
-        };
+        let outcome = async {
+            let mut attempt = 1;
+            loop {
+                let plan = request.compute(&session).await?;
+                match self.review(ctx, &session, &mut request, plan).await? {
+                    Submitted::Applied => return Ok(()),
+                    Submitted::Stale(failure) if attempt == self.max_attempts() => {
+                        return Err(failure);
+                    }
+                    Submitted::Stale(_) => attempt += 1,
+                }
+                output::note(REPLANNING_NOTE);
+            }
+        }
+        .await;
         session.close().await;
         outcome
     }
@@ -283,9 +317,9 @@ impl Execution {
         &self,
         ctx: &CliContext,
         session: &Session,
-        request: PlanRequest,
+        request: &mut PlanRequest,
         plan: ComputedPlan,
-    ) -> Outcome {
+    ) -> Outcome<Submitted> {
         request.warn(&plan.summary.warnings);
         let stack = request.stack();
         if !plan.has_changes() {
@@ -297,17 +331,18 @@ impl Execution {
                     out.stack(current.map_err(failure)?, false)?;
                 }
             }
-            return out.finish();
+            return out.finish().map(|()| Submitted::Applied);
         }
         let question = match request.destroys_stack() {
             true => format!("Destroy stack {stack} and all its resources?"),
             false => format!("Apply this plan to stack {stack}?"),
         };
         self.confirmation.show(ctx, &plan.render())?;
-        warn_about_template(ctx, session, &request, plan.summary.delete).await;
-        warn_about_other_stacks(session, stack).await;
+        warn_about_template(ctx, session, request, plan.summary.delete).await;
         self.confirmation.require(session, &question).await?;
         let plan_id = plan.summary.plan_id;
-        request.apply(ctx, session, plan_id, self.wait.mode()).await
+        request
+            .submit(ctx, session, plan_id, self.wait.mode())
+            .await
     }
 }

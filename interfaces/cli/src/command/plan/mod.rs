@@ -23,7 +23,6 @@ use crate::command::guess::warn_about_template;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome, PLAN_HAS_CHANGES, unsupported_terraform_json};
-use crate::follow::warn_about_other_stacks;
 use crate::output::Out;
 
 /// Arguments of `anneal plan`.
@@ -134,7 +133,6 @@ async fn save_and_print(
         _ => Ok(()),
     });
     warn_about_template(ctx, session, request, deleted).await;
-    warn_about_other_stacks(session, request.stack()).await;
     match printed {
         // A `Failure` with exit code 0 means a closed pipe, as in `anneal plan | head`. Ignore that
         // failure, so that `--detailed-exitcode` can still report changes with code 2.

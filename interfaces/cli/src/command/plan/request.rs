@@ -37,6 +37,13 @@ pub(crate) struct ComputedPlan {
     pub(crate) resources: Vec<v1::PreviewResource>,
 }
 
+/// The result of submitting a plan.
+pub(super) enum Submitted {
+    Applied,
+    /// The stack or the inputs changed after the plan was computed, so the plan was rejected.
+    Stale(Failure),
+}
+
 impl PlanRequest {
     pub(crate) fn new(submission: Submission, options: impl Into<PlanOptions>) -> Self {
         Self {
@@ -144,6 +151,20 @@ impl PlanRequest {
         plan_id: String,
         wait_mode: WaitMode,
     ) -> Outcome {
+        match self.submit(ctx, session, plan_id, wait_mode).await? {
+            Submitted::Applied => Ok(()),
+            Submitted::Stale(failure) => Err(failure),
+        }
+    }
+
+    /// Like [`Self::apply`], but returns staleness as a value, so that the caller can plan again.
+    pub(super) async fn submit(
+        &mut self,
+        ctx: &CliContext,
+        session: &Session,
+        plan_id: String,
+        wait_mode: WaitMode,
+    ) -> Outcome<Submitted> {
         self.submission.plan_id = Some(plan_id);
         let (client, stack) = (&session.client, self.stack());
         let watch = match self.destroys_stack() {
@@ -151,11 +172,18 @@ impl PlanRequest {
             false => None,
         };
         let submitted = client.apply(&self.submission, &self.options);
-        let reply = session.unless_interrupted(submitted).await?;
-        let reply = reply.map_err(|error| match error.refusal() {
-            Some(rejection) if rejection.reason == "plan_stale" => stale_plan(stack),
-            _ => failure(error),
-        })?;
+        let reply = match session.unless_interrupted(submitted).await? {
+            Ok(reply) => reply,
+            Err(error)
+                if error
+                    .refusal()
+                    .is_some_and(|refusal| refusal.reason == "plan_stale") =>
+            {
+                self.submission.plan_id = None;
+                return Ok(Submitted::Stale(stale_plan(self.stack())));
+            }
+            Err(error) => return Err(failure(error)),
+        };
         let goal = match self.destroys_stack() {
             true => Goal::Deleted,
             false => Goal::Converged {
@@ -167,7 +195,8 @@ impl PlanRequest {
         // the stack uses but does not manage. Skip that step here, because finding drift could
         // start repairs that were not in the plan.
         change.refresh_external = false;
-        finish_with_goal(ctx, session, change, goal, wait_mode).await
+        finish_with_goal(ctx, session, change, goal, wait_mode).await?;
+        Ok(Submitted::Applied)
     }
 }
 

@@ -11,9 +11,7 @@ use crate::confirm::Confirmation;
 use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{Failure, Outcome};
-use crate::follow::{
-    CommittedChange, deletion_state, finish_resource_change, warn_about_other_stacks,
-};
+use crate::follow::{CommittedChange, deletion_state, finish_resource_change};
 use crate::output::{self, Out, held, text};
 
 /// Maximum number of actions in one request, as required by the protocol.
@@ -71,7 +69,6 @@ impl Approve {
         }
         self.confirmation
             .show(ctx, &held::render(&stack, &actions))?;
-        warn_about_other_stacks(session, &stack).await;
         let count = text::pluralize(actions.len() as u64, "action");
         let question = format!("Approve {count}?");
         self.confirmation.require(session, &question).await?;

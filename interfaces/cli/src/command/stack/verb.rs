@@ -12,8 +12,8 @@ use crate::context::{CliContext, Session};
 use crate::embedded::Purpose;
 use crate::exit::{DRIFT_DETECTED, FAILURE, Failure, Outcome};
 use crate::follow::{
-    CommittedChange, finish_with_goal, note_held_actions, note_unfinished_work,
-    warn_about_other_stacks, watch_before_delete,
+    CommittedChange, finish_with_goal, note_held_actions, note_unfinished_work, resume_hint,
+    watch_before_delete,
 };
 use crate::output::{self, Out, held, json, table, text};
 
@@ -236,7 +236,8 @@ impl StackOperation<'_> {
 #[command(
     after_help = "Drift is repaired or only reported, depending on the stack's --drift policy. \
         With --wait, the command waits for the repair to complete. Exits with code 1 if a \
-        resource could not be read.\n\nWith --report-only, drift is neither recorded nor \
+        resource could not be read. With local state, a stack that has unfinished work is not \
+        repaired, and --wait exits with code 4.\n\nWith --report-only, drift is neither recorded nor \
         repaired, regardless of the policy. The command then exits with code 6 if drift is \
         detected or an action is held for approval."
 )]
@@ -261,9 +262,10 @@ pub(crate) struct Check {
 
 impl Check {
     pub(crate) async fn run(self, ctx: &CliContext) -> Outcome {
-        let purpose = match self.report_only {
-            true => Purpose::ReadObjects,
-            false => Purpose::Execute,
+        let purpose = if self.report_only {
+            Purpose::ReadObjects
+        } else {
+            Purpose::ChangeThenExecute
         };
         let session = ctx.open(purpose).await?;
         let outcome = self.check_and_wait(ctx, &session).await;
@@ -273,8 +275,9 @@ impl Check {
 
     async fn check_and_wait(&self, ctx: &CliContext, session: &Session) -> Outcome {
         let stack = ctx.stack(&self.target.stack);
-        if !self.report_only {
-            warn_about_other_stacks(session, &stack).await;
+        let interrupted = interrupted_stack(session, &stack).await?;
+        if !self.report_only && interrupted.is_none() {
+            session.start_executing();
         }
         let checked = async {
             match self.report_only {
@@ -291,10 +294,7 @@ impl Check {
         let signals_drift = self.detailed_exitcode || self.report_only;
         // The drift check skips a resource whose action is waiting for an operator's approval. Such
         // a resource still differs from the template, so count it as drifted.
-        let held = match signals_drift {
-            true => held_actions(&session.client, &stack).await?,
-            false => Vec::new(),
-        };
+        let held = held_actions(&session.client, &stack).await?;
         let has_drift = signals_drift && !(reply.drifts.is_empty() && held.is_empty());
         let has_held_actions = !held.is_empty();
         match ctx.format() {
@@ -315,28 +315,18 @@ impl Check {
             let is_unrecorded = has_drift && !session.is_embedded();
             note_report_limits(&session.client, &stack, is_unrecorded).await;
         }
-        let goal = Goal::Converged { revision: 0 };
-        let repaired = match self.wait.mode() {
-            WaitMode::UntilCommitted if may_repair => {
-                note_unfinished_work(session, &stack, goal).await;
-                Ok(())
+        match interrupted {
+            Some(current) => self.report_interrupted_work(&stack, &current)?,
+            None if self.wait.mode() != WaitMode::UntilCommitted => {
+                self.wait_for_repair(ctx, session, &stack, index).await?;
+                // A provider may find only during the repair that it must replace the object.
+                if !has_held_actions && !held_actions(&session.client, &stack).await?.is_empty() {
+                    note_held_actions(&stack);
+                }
             }
-            WaitMode::UntilCommitted => Ok(()),
-            wait_mode => {
-                let change = CommittedChange {
-                    stack: &stack,
-                    id: 0,
-                    revision: 0,
-                    index,
-                    changed: true,
-                    verb: "checked",
-                    refresh_external: false,
-                    deletion_watch: None,
-                };
-                crate::follow::wait_quietly(ctx, session, change, goal, wait_mode).await
-            }
-        };
-        repaired?;
+            None if may_repair => note_unfinished_work(session, &stack, REPAIRED).await,
+            None => {}
+        }
         // Fail without an error message, because the output already lists the resources that could
         // not be read.
         match (has_read_failures, has_drift) {
@@ -345,6 +335,56 @@ impl Check {
             (false, false) => Ok(()),
         }
     }
+
+    /// Explains that the check repairs nothing, because a repair would resume the stack's
+    /// unfinished work too. Fails with `--wait`, because the stack will not converge.
+    fn report_interrupted_work(&self, stack: &StackName, current: &v1::Stack) -> Outcome {
+        let message = format!(
+            "stack {stack} has unfinished work, so this check only reports drift and starts no \
+             action\n  {}",
+            resume_hint(stack, current)
+        );
+        if self.wait.mode() != WaitMode::UntilCommitted {
+            return Err(Failure::GaveUp(message));
+        }
+        output::note(&format!("note: {message}"));
+        Ok(())
+    }
+
+    /// Waits for the repair of the drift that was recorded at log index `index`.
+    async fn wait_for_repair(
+        &self,
+        ctx: &CliContext,
+        session: &Session,
+        stack: &StackName,
+        index: u64,
+    ) -> Outcome {
+        let change = CommittedChange {
+            stack,
+            id: 0,
+            revision: 0,
+            index,
+            changed: true,
+            verb: "checked",
+            refresh_external: false,
+            deletion_watch: None,
+        };
+        crate::follow::wait_quietly(ctx, session, change, REPAIRED, self.wait.mode()).await
+    }
+}
+
+/// The goal of a drift repair: the stack has converged, at whichever revision is current.
+const REPAIRED: Goal = Goal::Converged { revision: 0 };
+
+/// Returns the stack if it is in local state and has unfinished work that no process is executing.
+async fn interrupted_stack(session: &Session, stack: &StackName) -> Outcome<Option<v1::Stack>> {
+    if !session.is_embedded() {
+        return Ok(None);
+    }
+    let current = session.client.show_stack(stack, Read::default()).await;
+    let current = current.map_err(failure)?;
+    let is_running = !session.owns_member() && current.counts.unwrap_or_default().in_flight > 0;
+    Ok((current.status != "converged" && !is_running).then_some(current))
 }
 
 /// Lists the stack's actions that are waiting for an operator's approval.

@@ -72,6 +72,7 @@ fn template_without_resources_asks_on_a_terminal_and_warns_in_a_script() {
         &result.stderr,
         &["warning: emptied.yaml declares no resources"],
     );
+    assert!(!result.stderr.contains("--yes"), "{}", result.stderr);
     assert!(!project.has("data"));
 
     project.run("up shop.yaml", 0);

@@ -110,3 +110,13 @@ fn reported_drift_is_shown_by_up_and_list() {
         assert_says(&project.run(arguments, 0), &[phrase], &["up to date"]);
     }
 }
+
+#[test]
+fn check_says_that_a_repair_is_held() {
+    let project = Project::local(SERVER);
+    project.run("up app.yaml", 0);
+    fs::remove_file(project.path("port")).expect("the port exists");
+    assert_says(&project.run("stack check app --wait", 3), &[APPROVE], &[]);
+    let expected = ["1 held for approval", APPROVE];
+    assert_says(&project.run("stack check app", 0), &expected, &[]);
+}

@@ -36,7 +36,7 @@ fn exit_code(process: &mut Daemon) -> Option<i32> {
     status.code()
 }
 
-fn start_ui(project: &Project) -> Daemon {
+pub(super) fn start_ui(project: &Project) -> Daemon {
     let ui = project.spawn("ui --no-browser", "ui.log");
     wait_for_text("serving the web UI", || ui.log());
     ui
@@ -143,18 +143,14 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
         &[],
     );
 
-    let warning = [
+    let note = [
         "stack app has an unfinished deletion (1 resource left)",
-        pause,
+        "anneal stack delete app --wait",
     ];
-    assert_says(&project.run("plan other.yaml", 0), &warning, &[]);
-    // `apply` prints the warning, and then exits with 1 because it cannot prompt without a
-    // terminal.
-    assert_says(&project.run("apply other.yaml", 1), &warning, &[]);
-    assert_says(&project.run("destroy app.yaml", 1), &[], &["warning"]);
+    assert_says(&project.run("apply other.yaml --yes", 0), &note, &[]);
 
     project.run("stack pause app", 0);
-    assert_says(&project.run("apply other.yaml --yes", 0), &[], &["warning"]);
+    assert_says(&project.run("up other.yaml", 0), &[], &["unfinished"]);
     assert!(project.path("kept").exists());
     project.run("stack abandon app --wait", 0);
     assert!(project.path("kept").exists());
@@ -171,9 +167,9 @@ fn commands_name_the_unfinished_work_of_other_stacks() {
         "{output}"
     );
     project.run("stack create third -f other.yaml --namespace team", 0);
-    let warning = [
+    let note = [
         "has an unfinished change",
-        "stack pause third --namespace team",
+        "stack resume third --namespace team --wait",
     ];
-    assert_says(&project.run("down app", 0), &warning, &[]);
+    assert_says(&project.run("down app", 0), &note, &[]);
 }

@@ -7,6 +7,7 @@ mod local_state;
 mod progress;
 mod quorum;
 mod replaced;
+mod resumption;
 mod width;
 
 use std::fs;

@@ -11,21 +11,15 @@ use super::change::{Change, has_setting};
 use super::print;
 use crate::cli::OutputFormat;
 use crate::command::configuration::{self, PlanFlags};
-use crate::command::plan::apply::{Execution, check_cluster, check_stack};
+use crate::command::plan::apply::{Execution, REPLANNING_NOTE, check_cluster, check_stack};
 use crate::command::plan::args::ChangeArgs;
 use crate::command::plan::file::SavedPlan;
-use crate::command::plan::request::stale_plan;
+use crate::command::plan::request::{Submitted, stale_plan};
 use crate::context::{CliContext, Session};
 use crate::embedded::{Embedded, Purpose};
 use crate::exit::{Failure, Outcome};
-use crate::follow::{
-    CommittedChange, finish_with_goal, reject_unfinished_stacks, wait_quietly, watch_before_delete,
-};
+use crate::follow::{CommittedChange, finish_with_goal, wait_quietly, watch_before_delete};
 use crate::output::{self, Out};
-
-/// Maximum number of attempts to plan and apply with `--yes`. The command plans again if a
-/// concurrent change to the stack makes the plan stale.
-const MAX_ATTEMPTS: usize = 5;
 
 /// Maximum number of follow-up plans for deferred blocks. A deferred block may depend on another
 /// deferred block, and each level of such a chain needs its own plan. Real configurations have two
@@ -155,12 +149,6 @@ fn staleness(error: &Error, stack: &StackName) -> Option<Failure> {
     Some(Failure::with_hint(refusal.message.clone(), hint))
 }
 
-enum Submitted {
-    Applied,
-    /// The stack or the inputs changed after the plan was computed, so the plan was rejected.
-    Stale(Failure),
-}
-
 impl<'a> Applier<'a> {
     fn new(
         ctx: &'a CliContext,
@@ -177,13 +165,9 @@ impl<'a> Applier<'a> {
     }
 
     /// Plans `change`, asks for confirmation, and applies the plan. With `--yes`, plans again if
-    /// the plan has become stale, for at most `MAX_ATTEMPTS` attempts. Returns the plan that was
-    /// applied.
+    /// the plan has become stale. Returns the plan that was applied.
     async fn plan_and_apply(&self, change: &mut Change) -> Outcome<ConfigurationPlan> {
-        let attempts = match self.execution.confirmation.yes {
-            true => MAX_ATTEMPTS,
-            false => 1,
-        };
+        let attempts = self.execution.max_attempts();
         let mut attempt = 1;
         loop {
             change.select_stack(self.session).await?;
@@ -198,7 +182,7 @@ impl<'a> Applier<'a> {
                 Submitted::Stale(failure) if attempt == attempts => return Err(failure),
                 Submitted::Stale(_) => attempt += 1,
             }
-            output::note("note: the stack has changed since this plan; planning again\n");
+            output::note(REPLANNING_NOTE);
         }
     }
 
@@ -279,7 +263,6 @@ impl<'a> Applier<'a> {
     async fn review(&self, request: &ConfigurationRequest, plan: &ConfigurationPlan) -> Outcome {
         print::require_applicable(plan)?;
         let stack = request.stack();
-        reject_unfinished_stacks(self.session, &stack).await?;
         self.show(plan)?;
         let question = if destroys_stack(request) {
             format!("Destroy stack {stack} and all its resources?")

@@ -1,0 +1,36 @@
+//! Restricts the dispatcher to the stacks that a client has asked this member to work on.
+//!
+//! A member that runs inside a CLI command finds the unfinished work of earlier commands in its
+//! state. That work may have been interrupted on purpose, and may need other credentials.
+
+use std::collections::BTreeSet;
+
+use anneal_statemachine::id::StackId;
+use tokio::sync::watch;
+
+/// The set of stacks whose actions may be assigned. The set starts empty, and is not persisted.
+/// Clones share the same set.
+#[derive(Clone, Debug)]
+pub struct StackGate(watch::Sender<BTreeSet<StackId>>);
+
+impl Default for StackGate {
+    fn default() -> Self {
+        Self(watch::Sender::new(BTreeSet::new()))
+    }
+}
+
+impl StackGate {
+    /// Lets the dispatcher assign the actions of `stack` until the member stops.
+    pub fn open(&self, stack: StackId) {
+        self.0.send_if_modified(|stacks| stacks.insert(stack));
+    }
+
+    pub(super) fn is_open(&self, stack: StackId) -> bool {
+        self.0.borrow().contains(&stack)
+    }
+
+    /// Returns a receiver that is notified whenever the gate opens for another stack.
+    pub(super) fn subscribe(&self) -> watch::Receiver<BTreeSet<StackId>> {
+        self.0.subscribe()
+    }
+}
