@@ -39,7 +39,7 @@ pub fn too_deep_message() -> String {
     )
 }
 
-const CALL: &str = "$call";
+pub(crate) const CALL: &str = "$call";
 const SENSITIVE: &str = "$sensitive";
 const ESCAPE: char = '$';
 

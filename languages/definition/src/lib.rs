@@ -30,6 +30,7 @@ pub mod pattern;
 pub mod problem;
 mod problem_code;
 pub mod provider;
+pub mod rename;
 mod schema;
 pub mod source_stack;
 mod stack_view;

@@ -409,6 +409,10 @@ impl Provider for HttpProvider {
         orphans::duplicate_risk(properties).map(str::to_owned)
     }
 
+    fn object_address(&self, _type_name: &str, properties: &Values) -> Option<String> {
+        ownership::put_address(properties)
+    }
+
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         HttpSpec::from_prior(request.instance).map_or(IdScope::Type, |spec| spec.id_scope())
     }

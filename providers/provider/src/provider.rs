@@ -205,6 +205,16 @@ pub trait Provider: Send + Sync {
         ))
     }
 
+    /// Returns a key for the location at which a create with these properties puts its object, or
+    /// `None` if every create yields a separate object. If a change removes a resource and adds
+    /// another with the same key, the added resource takes over the object.
+    ///
+    /// A property that references another resource is passed as its encoded expression. Types that
+    /// use names as ids need not implement this method.
+    fn object_address(&self, _type_name: &str, _properties: &Values) -> Option<String> {
+        None
+    }
+
     /// Returns the scope in which the instance's physical id is unique. The scope determines
     /// whether two instances with the same id refer to the same object. By default, an id is unique
     /// among all objects of its type. Must not block.

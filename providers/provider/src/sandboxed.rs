@@ -192,6 +192,10 @@ impl Provider for SandboxedProvider {
         self.inner.duplicate_risk(type_name, properties)
     }
 
+    fn object_address(&self, type_name: &str, properties: &Values) -> Option<String> {
+        self.inner.object_address(type_name, properties)
+    }
+
     fn id_scope(&self, request: IdScopeRequest<'_>) -> IdScope {
         self.inner.id_scope(request)
     }

@@ -8,6 +8,7 @@
 mod bookkeeping;
 mod deployed;
 mod overrides;
+mod rollout;
 mod scale;
 mod view;
 
@@ -22,6 +23,7 @@ pub use deployed::{DeployedGroups, MemberHealth, MemberReferences, reference_tex
 pub use overrides::{
     OVERRIDE_BASE, OVERRIDE_PREFIX, clear_overrides, override_file, store_override,
 };
+pub use rollout::{ROLLOUT, UndoneRollouts};
 pub use scale::{
     COOLDOWN, GENERATION, GROUP_COOLDOWN, LAST_SCALING, LastScaling, SCALED_MS, SCALED_TO, Scale,
     declared_cooldown, generation,

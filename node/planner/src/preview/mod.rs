@@ -27,6 +27,7 @@ mod refresh;
 mod rehearsal;
 mod replace;
 mod resource;
+mod running;
 mod stack_plan;
 mod uncertain;
 

@@ -19,8 +19,8 @@ use anneal_statemachine::{
     command::{DriftObservation, ObserveItem},
     id::{InstanceId, StackId, Text},
     message,
-    row::{InstanceRow, ObservedState, ReportedDrift},
-    view::Phase,
+    row::{InstanceRow, ObservedState, ReportedDrift, Role},
+    view::{InstanceView, Phase, ResourceView},
 };
 use anneal_store::cluster_id::id_at_creation;
 use futures_util::{StreamExt as _, future::BoxFuture, stream};
@@ -74,6 +74,8 @@ pub(super) struct Observations<'a> {
     held_in_sync: HashSet<InstanceId>,
     /// The reason why each unreadable object could not be read, by resource name.
     pub(super) failures: BTreeMap<Text, String>,
+    /// The replaced objects that are gone, and therefore cannot be put back into use.
+    pub(super) vanished_deposed: Vec<ObserveItem>,
 }
 
 impl<'a> Observations<'a> {
@@ -105,6 +107,11 @@ impl<'a> Observations<'a> {
 
     /// Records the result of a read. Returns `true` if the result affects the plan.
     fn record(&mut self, target: &ReadTarget, result: Result<ObjectDrift, String>) -> bool {
+        // A replaced object may differ from the template. Only its existence matters.
+        let is_deposed = target.row.role != Role::Current;
+        if is_deposed && !matches!(result, Ok(None)) {
+            return false;
+        }
         let is_held_in_sync = target.row.consent.hold.is_some()
             && matches!(&result, Ok(Some(found)) if found.is_empty());
         if is_held_in_sync {
@@ -125,6 +132,7 @@ impl<'a> Observations<'a> {
             last_change: target.row.last_change,
             observation,
         };
+        (self.vanished_deposed).extend(is_deposed.then(|| item.clone()));
         (self.found).insert(target.id, Observation { item, differences });
         true
     }
@@ -178,7 +186,7 @@ impl Planner<'_> {
     /// Objects that this member cannot reach are skipped unless `is_whole_stack` is set. The only
     /// way to read them is a drift check by the engines, which always covers the whole stack.
     pub(super) fn observe(&mut self, names: &[Text], is_whole_stack: bool) -> Vec<Text> {
-        let targets = names.iter().filter_map(|name| self.read_target(name));
+        let targets = names.iter().flat_map(|name| self.read_targets(name));
         let (local, remote): (Vec<_>, Vec<_>) =
             targets.partition(|target| target.reader == Reader::ThisMember);
         let unresponsive = RefCell::new(HashSet::new());
@@ -203,39 +211,62 @@ impl Planner<'_> {
         outdated
     }
 
-    /// Returns the instance to read for the resource, or `None` if no read is needed or possible.
-    fn read_target(&self, name: &Text) -> Option<ReadTarget> {
-        let (stack, observations) = (self.stack()?, &self.live.as_ref()?.observations);
-        self.replica().read(|state| {
-            let resource = state.resource(state.resource_named(stack, self.stored_name(name))?)?;
-            let current = resource.current.filter(|current| current.wanted)?;
-            let (id, row) = (current.id, current.row);
-            let (type_name, _) = state.definition(row.definition)?;
-            let has_object = !row.traits.derived_id || row.traits.is_reference();
-            let is_idle =
-                matches!(row.observed, ObservedState::Present { .. }) && row.assignment.is_none();
-            let is_read = observations.visited.contains(&id)
-                || resource.policy.is_some_and(|policy| policy.read_only)
-                || (self.refreshed.as_ref()).is_some_and(|it| it.borrow().contains_key(&id));
-            if !(row.traits.can_probe && has_object && is_idle) || is_read {
-                return None;
-            }
-            let is_settled = resource.phase == Some(Phase::Settled);
-            let reader = match observations.is_on_this_host(row) && self.runs(state, type_name) {
-                true => Reader::ThisMember,
-                // Only a remote engine's drift check could read this object, but drift checks skip
-                // resources that have pending work.
-                false if !is_settled => return None,
-                false if has_engine(state, row, type_name) => Reader::Engine,
-                false => Reader::Unavailable,
-            };
-            Some(ReadTarget {
-                name: name.clone(),
-                id,
-                row: row.clone(),
-                type_name: type_name.clone(),
-                reader,
-            })
+    /// Returns the observation that the instance's object is gone, if this plan made one.
+    pub(super) fn vanished(&self, id: InstanceId) -> Option<&ObserveItem> {
+        let item = self.live.as_ref()?.observations.item(id);
+        item.filter(|item| item.observation == DriftObservation::Vanished)
+    }
+
+    /// Returns the resource's instances that need a read. An instance that awaits deletion is read
+    /// too, because the change may put its object back into use.
+    fn read_targets(&self, name: &Text) -> Vec<ReadTarget> {
+        let targets = self.replica().read(|state| {
+            let id = state.resource_named(self.stack()?, self.stored_name(name))?;
+            let resource = state.resource(id)?;
+            let instances = resource.current.into_iter().chain(state.deposed(id));
+            let target = |instance| self.read_target(state, name, &resource, instance);
+            Some(instances.filter_map(target).collect())
+        });
+        targets.unwrap_or_default()
+    }
+
+    /// Returns `None` if no read of the instance is needed or possible.
+    fn read_target(
+        &self,
+        state: &StateMachine,
+        name: &Text,
+        resource: &ResourceView<'_>,
+        InstanceView {
+            id, row, wanted, ..
+        }: InstanceView<'_>,
+    ) -> Option<ReadTarget> {
+        let observations = &self.live.as_ref()?.observations;
+        let (type_name, _) = state.definition(row.definition)?;
+        let has_object = !row.traits.derived_id || row.traits.is_reference();
+        let is_idle =
+            matches!(row.observed, ObservedState::Present { .. }) && row.assignment.is_none();
+        let is_read = observations.visited.contains(&id)
+            || resource.policy.is_some_and(|policy| policy.read_only)
+            || (self.refreshed.as_ref()).is_some_and(|it| it.borrow().contains_key(&id));
+        let is_lost = row.delete_begun || row.tainted;
+        if !(row.traits.can_probe && has_object && is_idle) || is_read || is_lost {
+            return None;
+        }
+        let is_settled = resource.phase == Some(Phase::Settled) && wanted;
+        let reader = match observations.is_on_this_host(row) && self.runs(state, type_name) {
+            true => Reader::ThisMember,
+            // Only a remote engine's drift check could read this object, but drift checks skip
+            // resources that have pending work.
+            false if !is_settled => return None,
+            false if has_engine(state, row, type_name) => Reader::Engine,
+            false => Reader::Unavailable,
+        };
+        Some(ReadTarget {
+            name: name.clone(),
+            id,
+            row: row.clone(),
+            type_name: type_name.clone(),
+            reader,
         })
     }
 

@@ -119,6 +119,10 @@ impl Planner<'_> {
             && !change.is_forced
             && !self.is_redefined(name, definition)
             && (self.referenced_changes(definition)).all(|it| it.action == "unchanged");
+        // Record the loss of a re-declared object before the change. Otherwise the resource would
+        // settle at once, and its dependents would receive the id of the missing object.
+        change.is_only_repair |=
+            change.repairs_drift && instances.awaits_deletion && self.vanished(*id).is_some();
         if let (Some(drift), "unchanged") = (drift, change.action) {
             change.reason = format!(
                 "{}; the drift is only reported, not \

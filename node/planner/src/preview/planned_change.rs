@@ -10,7 +10,7 @@ use anneal_statemachine::{
     digest::Digest,
     id::{InstanceId, Text},
     outcome::HoldReason,
-    row::{InstanceRow, ObservedState},
+    row::{Action, EffectRow, InstanceRow, ObservedState},
 };
 
 /// The planned change to a resource.
@@ -45,11 +45,16 @@ pub(super) struct PlannedChange {
     /// Whether a property is unknown because it depends, directly or indirectly, on an object that
     /// is being replaced.
     pub(super) follows_replacement: bool,
+    /// Whether the submission causes this change, directly or through a reference. If not, the
+    /// change results from drift or from an earlier revision.
+    pub(super) is_submitted: bool,
     /// Set if the operator requested the replacement.
     pub(super) is_forced: bool,
     /// Digest of the new property values, if they depend on the result of a read-only resource.
     /// Such a result can change between a plan and its apply.
     pub(super) volatile_inputs: Option<Digest>,
+    /// Whether the replaced object is already being deleted.
+    pub(super) recreates_deleted: bool,
     pub(super) is_read_only: bool,
     pub(super) drifted: bool,
     /// Whether the object has drifted and its drift policy calls for a repair.
@@ -80,6 +85,8 @@ pub(super) struct ResourceInstances {
     pub(super) hold: Option<HoldReason>,
     /// Whether the current instance must be updated even when its properties have not changed.
     pub(super) needs_update: bool,
+    /// Whether the stored revision no longer wants the current instance.
+    pub(super) awaits_deletion: bool,
 }
 
 impl ResourceInstances {
@@ -90,7 +97,9 @@ impl ResourceInstances {
     /// then submits C. The state machine goes back to A's instance, so the plan must start from
     /// that instance too.
     pub(super) fn restore_if_never_replaced(&mut self, definition: &Definition) {
-        let has_object = (self.current.iter()).any(|(_, row, _)| may_exist(row) && !row.tainted);
+        let has_object = (self.current.iter()).any(|(_, row, _)| {
+            (may_exist(row) || unfinished_action(row).is_some()) && !row.tainted
+        });
         let is_reverted =
             (self.deposed.iter()).any(|(_, it, _)| it.definition == definition.digest);
         if !has_object && !is_reverted && !self.deposed.is_empty() {
@@ -101,6 +110,16 @@ impl ResourceInstances {
 
 pub(super) fn may_exist(row: &InstanceRow) -> bool {
     row.observed != ObservedState::Absent || row.seen_present
+}
+
+/// Returns the create or update that is running on the instance, or whose outcome is unknown.
+pub(super) fn unfinished_action(row: &InstanceRow) -> Option<&EffectRow> {
+    let is_unfinished = row.assignment.is_some() || row.observed == ObservedState::Unknown;
+    let effect = row
+        .effect
+        .as_deref()
+        .filter(|effect| effect.action != Action::Delete);
+    effect.filter(|_| is_unfinished && !row.delete_begun && !row.tainted)
 }
 
 impl PlannedChange {
@@ -128,6 +147,22 @@ impl PlannedChange {
         (self.action, self.reason) = ("update", reason);
         self.may_be_replaced = true;
         self.attributes.get_or_insert_default();
+    }
+
+    /// Turns a create into a replacement if the deletion of the current object has begun, because
+    /// that deletion cannot be cancelled. A deletion that is queued behind another may never start.
+    pub(super) fn note_begun_deletion(&mut self, instances: &ResourceInstances) {
+        let (Some((_, row, _)), "create") = (&instances.current, self.action) else {
+            return;
+        };
+        if row.delete_begun && !row.tainted && may_exist(row) {
+            let first = (row.assignment.as_ref()).filter(|call| call.first_delete && !call.lost);
+            self.may_be_replaced = matches!(first.and_then(|call| call.chunk), Some((_, 1..)));
+            (self.action, self.recreates_deleted) = ("replace", true);
+            if self.may_be_replaced {
+                self.action = "update";
+            }
+        }
     }
 
     /// Returns whether `get_resource` may return a different value after the change.

@@ -298,7 +298,13 @@ impl<'a> Planner<'a> {
         let lookup = PlannedValues::new(self);
         let mut change = self.plan_resource(name, definition, &instances, &lookup)?;
         self.plan_possible_replacement(definition, &instances, &mut change)?;
+        if self.imported(name).is_none() {
+            self.plan_after_unfinished_action(definition, &instances, &mut change)?;
+        }
         self.plan_pending_work(name, definition, &instances, &mut change)?;
+        change.is_submitted = change.is_forced
+            || self.is_redefined(name, definition)
+            || (self.referenced_changes(definition)).any(|source| source.is_submitted);
         self.plan_known_values(definition, &instances, &mut change)?;
         self.plan_unknown_group(name, definition, &mut change);
         change.instance = instances.current.as_ref().map(|(id, ..)| *id);
@@ -314,6 +320,7 @@ impl<'a> Planner<'a> {
         } else if change.has_unknown_values && change.reason.is_empty() {
             change.reason = self.describe_unknown(definition);
         }
+        change.note_begun_deletion(&instances);
         self.note_foreign_objects(definition, &mut change)?;
         if let Some(before) = self.old_names.get(name)
             && instances.current.is_some()

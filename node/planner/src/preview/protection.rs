@@ -6,6 +6,7 @@ use anneal_statemachine::{
     StateMachine,
     command::{DeletionPolicy, Difference},
     id::Text,
+    outcome::Rejection,
     row::DesiredRow,
 };
 use anneal_store::replica::Replica;
@@ -13,12 +14,16 @@ use anneal_store::replica::Replica;
 use super::{planned_change::PlannedChange, planner::Planner, with_difference};
 use crate::submit::{Compiler, CurrentStack, PAGE, PreparedChange, SubmitError};
 
-/// Returns whether the change sets or removes resources in a stack that is protected or has
-/// protected resources. Only such a change needs [`check_protected`].
+/// Returns whether the change sets or removes resources in a stack that has any protection before
+/// or after the change. Only such a change needs [`check_protected`].
 pub(crate) fn affects_protected_stack(replica: &Replica, prepared: &PreparedChange) -> bool {
     let difference = &prepared.difference;
     let has_protection = |current: &CurrentStack| {
-        current.options.protect || replica.read(|state| state.protected(current.id)) > 0
+        let mut definitions = difference.set.iter().flat_map(|set| &set.definition);
+        current.options.protect
+            || replica.read(|state| state.protected(current.id)) > 0
+            || difference.options.iter().any(|options| options.protect)
+            || definitions.any(|definition| definition.policy.protect)
     };
     !(difference.set.is_empty() && difference.remove.is_empty())
         && prepared.base.as_ref().is_some_and(has_protection)
@@ -92,15 +97,8 @@ pub(crate) fn check_protected(
     // Skip the refresh so that submissions never wait for a cloud API. This can miss a replacement
     // caused by drift, but protection is checked again when the change is applied.
     planner.refreshed = None;
-    planner.propagate_towards(Planner::was_protected)?;
-    let mut planned = planner.planned.iter();
-    match planned.find(|(name, (change, _))| planner.is_rejected(name, change)) {
-        Some((name, (change, _))) => Err(SubmitError::Protected {
-            name: name.to_string(),
-            because: change.reason.clone(),
-        }),
-        None => Ok(()),
-    }
+    planner.propagate_towards(Planner::is_protected)?;
+    planner.annotate_protected().map_or(Ok(()), Err)
 }
 
 impl Planner<'_> {
@@ -122,7 +120,12 @@ impl Planner<'_> {
         self.options.protect || self.policy(name).protect
     }
 
-    /// Returns whether the submission must be rejected because it replaces the protected resource
+    /// Returns whether the resource is protected before or after the change.
+    fn is_protected(&self, name: &Text) -> bool {
+        self.was_protected(name) || self.stays_protected(name)
+    }
+
+    /// Returns the error that rejects the submission if `change` destroys the protected resource
     /// `name`.
     ///
     /// A certain replacement is always rejected. A possible replacement, which depends on an
@@ -131,33 +134,37 @@ impl Planner<'_> {
     /// That later check would miss two cases, so they are rejected now. In the first, the unknown
     /// value comes from an object that is itself replaced. In the second, the change also removes
     /// the protection.
-    fn is_rejected(&self, name: &Text, change: &PlannedChange) -> bool {
+    ///
+    /// A replacement that was already pending never rejects a submission. Otherwise no submission
+    /// could lift the protection.
+    fn rejection(&self, name: &Text, change: &PlannedChange) -> Option<SubmitError> {
+        if change.action == "delete" && self.had_own_protection(name) {
+            return Some(Rejection::ResourceProtected { name: name.clone() }.into());
+        }
         let is_replaced = change.action == "replace"
             || (change.may_be_replaced
                 && (change.follows_replacement || !self.stays_protected(name)));
-        is_replaced && self.was_protected(name)
+        let is_rejected = is_replaced && change.is_submitted && self.is_protected(name);
+        is_rejected.then(|| SubmitError::Protected {
+            name: name.to_string(),
+            because: change.reason.clone(),
+        })
     }
 
     /// Annotates the replacements and deletions that would be rejected because the resource is
-    /// protected.
-    pub(super) fn annotate_protected(&mut self) {
-        let note = |name: &Text, change: &PlannedChange| match change.action {
-            "delete" if self.had_own_protection(name) => Some("this change"),
-            "replace" if self.stays_protected(name) => Some("this change"),
-            _ if self.is_rejected(name, change) => Some("this change"),
-            _ if change.may_be_replaced && self.stays_protected(name) => Some("a replacement"),
-            _ => None,
-        };
-        let notes: Vec<(Text, &str)> = (self.planned.iter())
-            .filter_map(|(name, (change, _))| Some((note(name, change)?, name)))
-            .map(|(subject, name)| (name.clone(), subject))
-            .collect();
-        for (name, subject) in notes {
-            if let Some((change, _)) = self.planned.get_mut(&name) {
-                change.add_reason(&format!(
-                    "the resource is protected, so {subject} would be rejected"
-                ));
+    /// protected. Returns the error that rejects the whole submission, if any.
+    pub(super) fn annotate_protected(&mut self) -> Option<SubmitError> {
+        let (mut planned, mut first) = (std::mem::take(&mut self.planned), None);
+        for (name, (change, _)) in &mut planned {
+            let may_replace = change.action == "replace" || change.may_be_replaced;
+            if let Some(rejection) = self.rejection(name, change) {
+                first.get_or_insert(rejection);
+                change.add_reason("the resource is protected, so this change would be rejected");
+            } else if may_replace && self.stays_protected(name) {
+                change.add_reason("the resource is protected, so a replacement would be rejected");
             }
         }
+        self.planned = planned;
+        first
     }
 }

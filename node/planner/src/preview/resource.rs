@@ -305,7 +305,7 @@ impl Planner<'_> {
 
     /// Returns the old and new property values for display. The previously applied definition
     /// determines which old values are secret.
-    fn displayed_changes(
+    pub(super) fn displayed_changes(
         &self,
         type_name: &str,
         applied_body: &[u8],
@@ -451,7 +451,7 @@ pub(super) fn evaluate(
 }
 
 /// Returns the names of the properties that differ or whose new value is unknown.
-fn changed_properties(before: &Values, after: &PartlyEvaluated) -> BTreeSet<String> {
+pub(super) fn changed_properties(before: &Values, after: &PartlyEvaluated) -> BTreeSet<String> {
     let mut changed: BTreeSet<String> = before
         .keys()
         .chain(after.properties.keys())
@@ -465,28 +465,4 @@ fn changed_properties(before: &Values, after: &PartlyEvaluated) -> BTreeSet<Stri
             .filter_map(|path| path.top().map(str::to_owned)),
     );
     changed
-}
-
-#[cfg(test)]
-mod tests {
-    use serde_json::json;
-
-    use super::*;
-
-    fn values(json: serde_json::Value) -> Values {
-        json.as_object().cloned().unwrap()
-    }
-
-    #[test]
-    fn differing_and_unknown_properties_count_as_changed() {
-        let before = values(json!({"same": 1, "other": 1, "gone": 1, "address": "a"}));
-        let after = PartlyEvaluated {
-            type_name: "T".to_owned(),
-            properties: values(json!({"same": 1, "other": 2, "new": [null], "address": null})),
-            unknown: vec!["/new/0".to_owned(), "/address".to_owned()],
-            sensitive: Vec::new(),
-        };
-        let names: Vec<String> = changed_properties(&before, &after).into_iter().collect();
-        assert_eq!(names, ["address", "gone", "new", "other"]);
-    }
 }

@@ -55,7 +55,8 @@ pub(super) struct StackPlan {
     /// after the preview. They cover the Terraform attributes that the plan would overwrite, and
     /// the new values that planned changes take from read-only resources.
     pub(super) value_digests: Vec<Digest>,
-    /// Set if a provider failed to produce a plan. The plan cannot be applied in that case.
+    /// Set if the plan cannot be applied, because it destroys a protected object or a provider
+    /// failed to plan.
     pub(super) plan_error: Option<SubmitError>,
     pub(super) unknown_groups: Vec<String>,
     /// Whether the plan refreshed all of the stack's objects from their providers.
@@ -107,9 +108,14 @@ impl<'a> Planner<'a> {
         self.plan_removals(obsolete);
         self.plan_remaining(kept);
         let unknown_groups = self.plan_unknown_members();
-        let effects = self.collect_effects();
-        self.annotate_protected();
-        Ok(self.into_plan(options.refresh, effects, unknown_groups))
+        let mut effects = self.collect_effects();
+        if let Some(live) = &mut self.live {
+            (effects.observed_before).append(&mut live.observations.vanished_deposed);
+        }
+        let rejection = self.annotate_protected();
+        let mut plan = self.into_plan(options.refresh, effects, unknown_groups);
+        plan.plan_error = rejection.or(plan.plan_error);
+        Ok(plan)
     }
 
     /// Lists the stack's resources, one page at a time.
@@ -240,7 +246,9 @@ impl StackPlan {
             may_be_deleted: change.may_be_deleted,
             stateful: change.stateful,
             drifted: change.drifted,
-            delete_replaced: change.delete_replaced,
+            // The action `replace` already covers the object that is being deleted.
+            delete_replaced: (change.delete_replaced)
+                .saturating_sub(change.recreates_deleted.into()),
             ..action.clone()
         };
         let is_terraform = is_hosted(type_name);

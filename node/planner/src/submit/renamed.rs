@@ -3,15 +3,18 @@
 //! How an old resource is matched to a new one depends on its type:
 //!
 //! * If the type uses names as ids, the immutable properties (such as a path) must match.
-//! * Otherwise, if objects of the type can conflict, all properties must match.
+//! * Otherwise, if objects of the type can conflict, either all properties must match, or the
+//!   address that the provider derives from the properties (such as the URL of a PUT).
 //! * Resources of any other type are recreated unless `moved` lists them.
+//!
+//! Two references match if they name the same resource, allowing for the renames in the change.
 
 use std::collections::{HashMap, HashSet};
 
-use anneal_definition::{Evaluator, Moved};
+use anneal_definition::{Evaluator, Moved, rename::properties_with_renames};
 use anneal_provider::{OnChange, Registry};
 use anneal_statemachine::{command::Difference, id::Text};
-use serde_json::Value;
+use serde_json::json;
 
 use super::{
     define::UnknownValues,
@@ -60,15 +63,15 @@ pub(crate) fn detect_renames(
         });
         if let Some(before) = before {
             moves.insert(before, name.clone());
-        } else if let Some(identity) = identity(
-            evaluator,
-            registry,
-            &definition_row.type_name,
-            &definition_row.body,
-        ) {
-            by_identity.entry(identity).or_default().push(name.clone());
+        } else {
+            let resource = (&**name, &definition_row.type_name, &*definition_row.body);
+            for identity in identities(evaluator, registry, resource, &HashMap::new()) {
+                by_identity.entry(identity).or_default().push(name.clone());
+            }
         }
     }
+    // `set` is in dependency order, so a resource is matched after the resources it references.
+    let mut taken = HashSet::new();
     for set in &mut difference.set {
         let Some(definition) = set.definition.as_mut() else {
             continue;
@@ -76,14 +79,16 @@ pub(crate) fn detect_renames(
         if !types.contains_key(&set.name) {
             continue;
         }
-        definition.policy.moved_from = moves.remove(&set.name);
-        if definition.policy.moved_from.is_none()
-            && let Some(identity) =
-                identity(evaluator, registry, &definition.type_name, &definition.body)
-            && let Some(names) = by_identity.get_mut(&identity)
-        {
-            definition.policy.moved_from = names.pop();
+        if !moves.contains_key(&set.name) && !by_identity.is_empty() {
+            let resource = (&*set.name, &definition.type_name, &*definition.body);
+            let mut candidates = identities(evaluator, registry, resource, &moves).into_iter();
+            let before = candidates.find_map(|identity| {
+                let names = by_identity.get_mut(&identity)?;
+                std::iter::from_fn(|| names.pop()).find(|name| taken.insert(name.clone()))
+            });
+            moves.extend(before.map(|before| (set.name.clone(), before)));
         }
+        definition.policy.moved_from = moves.get(&set.name).cloned();
     }
     Ok(())
 }
@@ -180,171 +185,46 @@ fn explicit_moves(
 /// A type name and the serialized properties that identify an object of that type.
 type ObjectIdentity = (Text, String);
 
-/// Returns the identity of the declared object, or `None` if the known properties do not identify
-/// an object.
-fn identity(
+/// Returns the identities of the declared object, strictest first. `old_names` maps the new names
+/// of renamed resources to their old names.
+fn identities(
     evaluator: &dyn Evaluator,
     registry: &Registry,
-    type_name: &Text,
-    body: &[u8],
-) -> Option<ObjectIdentity> {
-    let schema = registry.schema(type_name)?;
-    let named = schema.capabilities.named;
-    if !named && !schema.may_share_name {
-        return None;
-    }
-    let evaluated = evaluator.evaluate_partial(body, &UnknownValues).ok()?;
+    (name, type_name, body): (&str, &Text, &[u8]),
+    old_names: &HashMap<Text, Text>,
+) -> Vec<ObjectIdentity> {
+    let schema = registry.schema(type_name);
+    let Some(schema) = schema.filter(|schema| schema.capabilities.named || schema.may_share_name)
+    else {
+        return Vec::new();
+    };
+    let old_name = |name: &str| old_names.get(name).map(ToString::to_string);
+    let (Ok(evaluated), Some(expressions)) = (
+        evaluator.evaluate_partial(body, &UnknownValues),
+        properties_with_renames(body, &old_name),
+    ) else {
+        return Vec::new();
+    };
     let mut properties = evaluated.properties;
-    if named {
-        let identifies = |name: &str| {
-            let property = schema.property(name);
-            property.is_some_and(|property| property.update == OnChange::Replace)
-        };
-        properties.retain(|name, _| identifies(name));
-    }
-    let within = |pointer: &String| {
+    for pointer in &evaluated.unknown {
         let top = pointer.split('/').nth(1).unwrap_or_default();
-        properties.contains_key(top)
-    };
-    let is_known = !properties.is_empty() && !evaluated.unknown.iter().any(within);
-    is_known.then(|| (type_name.clone(), Value::Object(properties).to_string()))
-}
-
-#[cfg(test)]
-mod tests {
-    use anneal_provider::Companion;
-    use anneal_statemachine::command::SetResource;
-    use anneal_template::Hot;
-
-    use super::*;
-    use crate::submit::{
-        difference::{
-            for_existing_stack, for_new_stack,
-            tests::{declared, resource},
-        },
-        fake::FakeStore,
-    };
-
-    fn of_type(name: &str, type_name: &str, properties: &Value) -> SetResource {
-        let mut set = resource(name, "");
-        let definition = set
-            .definition
-            .as_mut()
-            .expect("resource should have a definition");
-        let body = serde_json::json!({ "properties": properties, "type": type_name, "v": 1 });
-        let body = body.to_string().into_bytes();
-        definition.digest = anneal_statemachine::digest::definition_digest(type_name, &body);
-        definition.type_name = type_name.into();
-        definition.body = body.into();
-        set
-    }
-
-    fn moved(before: Vec<SetResource>, after: Vec<SetResource>) -> Vec<(String, Option<String>)> {
-        let found = diff_with_renames(before, after, &[]).expect("rename detection should succeed");
-        let to_pair = |set: &SetResource| {
-            let policy = &set
-                .definition
-                .as_ref()
-                .expect("resource should have a definition")
-                .policy;
-            let from = policy.moved_from.as_ref().map(|name| name.to_string());
-            (set.name.to_string(), from)
+        let Some(expression) = expressions.get(top) else {
+            return Vec::new();
         };
-        found.set.iter().map(to_pair).collect()
+        properties.insert(top.to_owned(), expression.clone());
     }
-
-    fn diff_with_renames(
-        before: Vec<SetResource>,
-        after: Vec<SetResource>,
-        moved: &[(&str, &str)],
-    ) -> Result<Difference, SubmitError> {
-        let registry = Registry::built_in(&Companion::this_program());
-        let store = FakeStore::with(for_new_stack(declared(before)));
-        let current = store.stack("default", "web").expect("stack should exist");
-        let mut difference = for_existing_stack(&store, &current, declared(after));
-        let moved = moved
-            .iter()
-            .map(|(old, new)| ((*old).into(), (*new).into()));
-        detect_renames(
-            &Hot,
-            &registry,
-            &store,
-            &current,
-            &moved.collect(),
-            &mut difference,
-        )?;
-        Ok(difference)
+    let provider = registry.provider(type_name);
+    let address = provider.and_then(|provider| provider.object_address(type_name, &properties));
+    let mut member_numbers = Vec::new();
+    if schema.capabilities.named {
+        let effect = |name: &str| schema.property(name).map(|property| property.update);
+        properties.retain(|name, _| effect(name) == Some(OnChange::Replace));
+    } else if !evaluated.unknown.is_empty() {
+        // A group replaces a member by adding an identical member with another number.
+        let is_number = |segment: &&str| segment.starts_with(|first: char| first.is_ascii_digit());
+        member_numbers.extend(name.split('/').skip(1).filter(is_number));
     }
-
-    #[test]
-    fn moved_entries_take_precedence_and_are_validated() {
-        let random = |name: &str| of_type(name, "OS::Heat::RandomString", &serde_json::json!({}));
-        let nothing = |name: &str| of_type(name, "OS::Heat::None", &serde_json::json!({}));
-        let from = |found: &Difference| {
-            let definition = found.set[0]
-                .definition
-                .as_ref()
-                .expect("resource should have a definition");
-            definition.policy.moved_from.as_deref().map(str::to_owned)
-        };
-        let before = || vec![random("a"), random("b")];
-
-        let found = diff_with_renames(before(), vec![random("c")], &[("a", "c"), ("earlier", "c")]);
-        assert_eq!(
-            from(&found.expect("the move should be valid")),
-            Some("a".to_owned())
-        );
-        let found = diff_with_renames(before(), vec![random("c")], &[]);
-        assert_eq!(
-            from(&found.expect("rename detection should succeed")),
-            None,
-            "random strings have no identifying properties"
-        );
-
-        let other_type = diff_with_renames(before(), vec![nothing("c")], &[("a", "c")]);
-        let target_exists = diff_with_renames(before(), vec![random("b")], &[("a", "b")]);
-        let message = |refused: Result<Difference, SubmitError>| match refused {
-            Err(refused) => refused.to_string(),
-            Ok(_) => "taken".to_owned(),
-        };
-        assert_eq!(
-            message(other_type),
-            "moved.a: cannot move the object to c: the object has type OS::Heat::RandomString, but \
-             c has type OS::Heat::None"
-        );
-        assert_eq!(
-            message(target_exists),
-            "moved.a: cannot move the object to b: a resource named b already exists"
-        );
-    }
-
-    #[test]
-    fn renames_are_detected_by_identifying_properties() {
-        let file = |name: &str, path: &str, content: &str| {
-            let properties = serde_json::json!({ "path": path, "content": content });
-            of_type(name, "Anneal::File", &properties)
-        };
-        let process = |name: &str, command: &str| {
-            let properties = serde_json::json!({ "command": command });
-            of_type(name, "Anneal::Process", &properties)
-        };
-        let nothing = |name: &str| of_type(name, "OS::Heat::None", &serde_json::json!({}));
-        let found = moved(
-            vec![
-                file("a", "/a", "1"),
-                file("b", "/b", "1"),
-                process("p", "x"),
-                nothing("n"),
-            ],
-            vec![
-                file("c", "/a", "2"),
-                file("d", "/d", "1"),
-                process("q", "x"),
-                nothing("m"),
-            ],
-        );
-        let expected = [("c", Some("a")), ("d", None), ("q", Some("p")), ("m", None)];
-        let expected = expected.map(|(name, from)| (name.to_owned(), from.map(str::to_owned)));
-        assert_eq!(found, expected);
-    }
+    let exact = (!properties.is_empty()).then(|| json!([properties, member_numbers]).to_string());
+    let keys = exact.into_iter().chain(address);
+    keys.map(|key| (type_name.clone(), key)).collect()
 }

@@ -2,9 +2,14 @@
 //! undone newest first, so each item ends up with the value that it had at the target. This module
 //! only reads stored rows.
 
+mod batches;
+
 use std::collections::BTreeMap;
 
-use anneal_definition::{DependencyGraph, Frontend, nested::reject_on_rollback};
+use anneal_definition::{
+    DependencyGraph, Frontend,
+    nested::{UndoneRollouts, reject_on_rollback},
+};
 use anneal_statemachine::{
     command::{Blob, Definition, Difference, Policy, SetResource},
     digest::{Digest, definition_digest},
@@ -117,13 +122,16 @@ impl RollbackTarget {
     }
 
     fn difference(
-        self,
+        mut self,
         frontend: &dyn Frontend,
         stored: &dyn StackReader,
         current: &CurrentStack,
     ) -> Result<Difference, SubmitError> {
-        let parameters = self.restore_parameters(frontend, stored, current)?;
+        let (parameters, rollouts) = self.restore_parameters(frontend, stored, current)?;
         let mut set = Vec::new();
+        if !rollouts.is_empty() {
+            set = self.keep_batches(stored, current, &rollouts)?;
+        }
         let mut remove = Vec::new();
         for (name, earlier) in self.resources {
             let latest = stored.desired(current.id, &name);
@@ -146,17 +154,17 @@ impl RollbackTarget {
         })
     }
 
-    /// Returns the parameter values that a rollback restores. Two kinds of values are not rolled
-    /// back: provider secrets, and the record of which signals have been processed.
+    /// Returns the parameter values that a rollback restores, and the rolling updates that it
+    /// undoes. Provider secrets, batch settings and the record of processed signals are kept.
     fn restore_parameters(
         &self,
         frontend: &dyn Frontend,
         stored: &dyn StackReader,
         current: &CurrentStack,
-    ) -> Result<Option<Blob>, SubmitError> {
+    ) -> Result<(Option<Blob>, UndoneRollouts), SubmitError> {
         let restored = restore_blob(stored, current.parameters, self.parameters)?;
         let (Some(restored), Some(head)) = (&restored, self.head) else {
-            return Ok(restored);
+            return Ok((restored, UndoneRollouts::default()));
         };
         let before = read_parameters(&restored.bytes)?;
         let head = stored_head(stored, head)?;
@@ -166,9 +174,11 @@ impl RollbackTarget {
         frontend.keep_across_rollback(&mut values, &present, texts, &|policy| {
             self.had_resource(stored, current, policy)
         });
+        let rollouts = UndoneRollouts::find(&mut values, &present);
         let merged = (values != before).then(|| encode_parameters(&values));
-        Ok(Some(merged.unwrap_or_else(|| restored.clone()))
-            .filter(|blob| current.parameters != Some(blob.digest)))
+        let blob = Some(merged.unwrap_or_else(|| restored.clone()));
+        let blob = blob.filter(|blob| current.parameters != Some(blob.digest));
+        Ok((blob, rollouts))
     }
 
     /// Returns whether the resource `name` existed at the target revision.

@@ -4,6 +4,7 @@
 use std::{
     collections::BTreeMap,
     sync::{Mutex, MutexGuard},
+    time::Duration,
 };
 
 use anneal_provider::{
@@ -17,6 +18,8 @@ use serde_json::{Value, json};
 /// A property value that injects a failure. As `zone`, the value makes a create fail. As `size`, it
 /// makes an update change the object and then fail.
 pub(super) const IMPOSSIBLE: &str = "impossible";
+/// How often a blocked call checks whether it may continue.
+const STALL_POLL_INTERVAL: Duration = Duration::from_millis(10);
 const PROPERTIES: [&str; 4] = ["zone", "size", "image", "is_strict"];
 
 #[derive(Clone, Debug)]
@@ -34,6 +37,11 @@ pub(super) struct CloudState {
     /// If set, the fake provider responds to every update by demanding a replacement, even though
     /// the plan predicted an in-place update.
     pub(super) replaces_unexpectedly: bool,
+    pub(super) refuses_deletions: bool,
+    /// The resource whose creates, updates and deletes block until this field is cleared.
+    pub(super) stalled: Option<&'static str>,
+    /// Whether a call has been blocked by `stalled`.
+    pub(super) is_blocked: bool,
 }
 
 /// The provider of `Test::Object`. Changing `zone` replaces the object, and so does changing
@@ -144,9 +152,16 @@ impl Provider for Cloud {
         ctx: &CallContext,
         request: ApplyRequest<'_>,
     ) -> Result<Applied, Failure> {
+        while self.state().stalled == Some(&*ctx.resource) {
+            self.state().is_blocked = true;
+            tokio::time::sleep(STALL_POLL_INTERVAL).await;
+        }
         let (mut state, id) = (self.state(), &ctx.instance_id);
         let resource = ctx.resource.to_string();
         let (action, properties) = match request {
+            ApplyRequest::Delete { .. } if state.refuses_deletions => {
+                return Err(Failure::refused("the object is locked"));
+            }
             ApplyRequest::Delete { .. } => {
                 if state.objects.remove(id).is_some() {
                     state.effects.push(("delete", resource));

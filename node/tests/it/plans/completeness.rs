@@ -236,3 +236,12 @@ async fn members_of_an_unknown_group_may_be_deleted() {
     let deletions = effects.iter().filter(|it| it.starts_with("delete"));
     assert_eq!(deletions.count(), 2, "{effects:?}");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn differing_and_unknown_properties_count_as_changed() {
+    let fixture = Fixture::with(&json!({"disk": object(json!({"zone": 1, "size": 1}))})).await;
+    let disk = object(json!({"zone": 1, "image": [id_of("net")], "is_strict": false}));
+    let resources = json!({"net": object(json!({})), "disk": disk});
+    let changed = &fixture.plan(&resources).await.resources["disk"].properties;
+    assert_eq!(*changed, ["image", "is_strict", "size"]);
+}

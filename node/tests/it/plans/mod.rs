@@ -10,6 +10,9 @@ mod heat;
 mod levels;
 mod protection;
 mod random;
+mod renames;
+mod rolling;
+mod unfinished;
 mod verbs;
 mod warnings;
 

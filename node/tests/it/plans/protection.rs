@@ -124,3 +124,54 @@ async fn rejected_replacement_request_names_the_protection_that_applies() {
         assert_eq!(rejection(plan).0, reason);
     }
 }
+
+fn disk(zone: &str, protect: bool) -> Value {
+    let mut disk = object(json!({"zone": zone}));
+    disk["protect"] = json!(protect);
+    json!({"disk": disk})
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn adding_protection_with_a_replacing_edit_is_rejected() {
+    let fixture = Fixture::with(&disk("a", false)).await;
+    for change in [
+        submission(&disk("b", true)),
+        with_protection(&disk("b", false), true),
+    ] {
+        let plan = fixture.try_plan(change.clone(), PlanOptions::default());
+        let plan = plan.await.unwrap();
+        let reason = &plan.resources["disk"].because;
+        assert!(reason.contains("this change would be rejected"), "{reason}");
+        let planned = fixture.submit(&plan).await;
+        assert_eq!(rejection(planned).0, "resource_protected");
+        let unplanned = fixture.server.client.submit(&change).await;
+        assert_eq!(rejection(unplanned).0, "resource_protected");
+    }
+    assert_eq!(fixture.server.show(STACK).await.revision, 1);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn planned_rollback_that_replaces_a_protected_object_is_rejected() {
+    let fixture = Fixture::with(&disk("a", true)).await;
+    fixture.converge(&submission(&disk("a", false))).await;
+    fixture.converge(&submission(&disk("b", false))).await;
+    let rollback = Submission::rollback(StackName::new(STACK));
+    let plan = fixture.try_plan(rollback, options(|options| options.to_revision = Some(1)));
+    let result = fixture.submit(&plan.await.unwrap()).await;
+    assert_eq!(rejection(result).0, "resource_protected");
+    assert_eq!(fixture.cloud.take_effects(), [""; 0]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn protection_can_be_lifted_while_a_replacement_is_pending() {
+    let resources = |size: u32, protect: bool| {
+        let mut resources = disk("a", protect);
+        resources["disk"]["properties"]["zone"] = capacity_of("quota");
+        resources["quota"] = object(json!({"size": size}));
+        resources
+    };
+    let fixture = Fixture::with(&resources(1, true)).await;
+    fixture.fail(&resources(2, true)).await;
+    let plan = fixture.plan(&resources(2, false)).await;
+    assert_eq!(fixture.apply(&plan).await, ["create disk", "delete disk"]);
+}

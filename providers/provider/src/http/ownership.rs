@@ -13,7 +13,7 @@ use super::spec::{HttpSpec, Placeholders, RequestSpec};
 use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass, FailureEffect};
 use crate::instance_record::InstanceRecords;
-use crate::request::Applied;
+use crate::request::{Applied, Values};
 
 /// Stores a `PendingCreate` per instance on the host until the outcome of the create is known.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "http" };
@@ -62,6 +62,19 @@ pub(super) struct Finder {
 
 pub(super) fn contains_tag_placeholder(text: &str) -> bool {
     text.contains("{instance}") || text.contains("{key}")
+}
+
+/// Returns a key for the URL that `create` writes to, if the request is a PUT to a fixed URL.
+pub(super) fn put_address(properties: &Values) -> Option<String> {
+    let create = properties.get("create")?;
+    let is_put = create.get("method")?.as_str()?.eq_ignore_ascii_case("PUT");
+    let text = |value: &Value| match value {
+        Value::Null => String::new(),
+        Value::String(text) => text.clone(),
+        expression => expression.to_string(),
+    };
+    let address = text(properties.get("url")?) + &text(&create["path"]);
+    (is_put && !contains_tag_placeholder(&address) && !address.contains("{id}")).then_some(address)
 }
 
 impl HttpSpec {

@@ -17,7 +17,7 @@ use super::join;
 /// The key of the last rollout's record in a group's stored state. The record holds a digest of the
 /// member definition, and the batch settings. For a group imported from a stack export, the record
 /// is null.
-pub(super) const ROLLOUT: &str = "rolled";
+pub(super) const ROLLOUT: &str = anneal_definition::nested::ROLLOUT;
 /// The key in a rolling update's stored state that holds the range [`Batches::added`], as `[start,
 /// end]`.
 const ADDED: &str = "added";

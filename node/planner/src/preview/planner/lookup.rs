@@ -37,11 +37,13 @@ impl<'a> Planner<'a> {
                     && !row.tainted
             };
             let deposed = state.deposed(id).filter(|it| healthy(it.row));
+            let deposed = deposed.filter(|instance| self.vanished(instance.id).is_none());
             Some(ResourceInstances {
                 current: current.and_then(with_type),
                 deposed: deposed.filter_map(with_type).collect(),
                 hold: current.and_then(|current| state.hold_reason(current.id)),
                 needs_update: false,
+                awaits_deletion: current.is_some_and(|current| !current.wanted),
             })
         });
         found.unwrap_or_default()
