@@ -22,7 +22,7 @@ pub(super) fn collect(
     creates_first: &HashSet<InstanceId>,
 ) -> Vec<Block> {
     let mut collector = Collector::new(&plan.blocks, stack);
-    let mut deleted = HashSet::new();
+    let (mut deleted, mut replaced) = (HashSet::new(), HashSet::new());
     for planned in &plan.instances {
         let Some(block) = plan.blocks.by_name.get(&planned.name) else {
             continue;
@@ -39,16 +39,25 @@ pub(super) fn collect(
             InstanceAction::Replace { .. } if id.is_some_and(|id| creates_first.contains(&id)) => {
                 block.replaced_last.extend(id);
             }
-            InstanceAction::Replace { .. } => block.replaced.extend(id),
+            InstanceAction::Replace { .. } => {
+                block.replaced.extend(id);
+                replaced.extend(id);
+            }
             InstanceAction::Create | InstanceAction::Update => {}
         }
+        block.type_name = planned.type_name.as_str().into();
+        block.creates += usize::from(planned.action != InstanceAction::Update);
         block.applied.push(planned.name.as_str().into());
     }
     for page in stack.instances.chunks(PAGE) {
         replica.read(|state| {
             for stored in page {
-                let is_deleted = deleted.contains(&InstanceId(stored.id));
+                let id = InstanceId(stored.id);
+                let is_deleted = deleted.contains(&id);
                 collector.add_stored(state, stored, is_deleted);
+                let survives = |id| !deleted.contains(&id) && !replaced.contains(&id);
+                collector.blocks[collector.by_instance[&stored.id]].is_in_use |=
+                    is_deleted && state.dependent_instances(id).any(survives);
             }
         });
     }
@@ -121,5 +130,8 @@ impl<'a> Collector<'a> {
             _ => &mut block.replaced,
         };
         list.push(instance.id);
+        if block.applied.is_empty() {
+            block.type_name = stored.type_name.as_str().into();
+        }
     }
 }

@@ -2,13 +2,17 @@
 //!
 //! The state machine already creates and updates objects in the order of the new dependencies. This
 //! module groups the actions of each `resource` block into *steps*, and orders the steps to enforce
-//! two more rules, for both direct and indirect dependencies:
+//! three more rules. The first two cover both direct and indirect dependencies:
 //!
-//! - An object is deleted before any action on its former dependencies.
+//! - An object is deleted before any action on its former dependencies. A removed object that is
+//!   still in use is exempt if those dependencies are only created or updated.
 //! - With `create_first`, an object is instead deleted after the creates and updates of its former
 //!   dependencies, and after all actions on its former dependents.
+//! - Without `create_first`, an object is deleted before any other object of its type is created.
+//!   Providers do not say which arguments identify an object, so the two may share a name. The
+//!   create would then fail, or the deletion would remove the new object.
 //!
-//! If neither rule applies to a deletion, the deletion gets no step and runs at the default time. A
+//! If no rule applies to a deletion, the deletion gets no step and runs at the default time. A
 //! replaced object is then deleted once the dependencies of its replacement are ready, and a
 //! removed object once its dependents are updated.
 
@@ -24,8 +28,12 @@ use anneal_statemachine::{
 pub(super) struct Block {
     /// The indices of the blocks on which this block depended before the plan.
     pub(super) dependencies: BTreeSet<usize>,
+    /// The type of the objects that the plan creates or deletes.
+    pub(super) type_name: Text,
     /// The resources that are created, updated or replaced.
     pub(super) applied: Vec<Text>,
+    /// The number of resources in `applied` that get a new object.
+    pub(super) creates: usize,
     /// The instances that are deleted before their replacements are created.
     pub(super) replaced: Vec<InstanceId>,
     /// The instances that are deleted without a replacement.
@@ -36,11 +44,21 @@ pub(super) struct Block {
     pub(super) removed_last: Vec<InstanceId>,
     /// Whether at least one existing resource of the block is still in the new configuration.
     pub(super) is_kept: bool,
+    /// Whether an instance in `removed` has a dependent that the plan neither deletes nor replaces.
+    pub(super) is_in_use: bool,
 }
 
 impl Block {
     fn deletes_last(&self) -> bool {
         !self.replaced_last.is_empty() || !self.removed_last.is_empty()
+    }
+
+    /// Returns whether an object that the block deletes may have the name of another new object.
+    /// `creates` holds the number of new objects of each type. A replacement does not collide with
+    /// its own create, which always waits for the deletion.
+    fn may_collide(&self, creates: &BTreeMap<Text, usize>) -> bool {
+        let creates = creates[&self.type_name];
+        (!self.removed.is_empty() && creates > 0) || (!self.replaced.is_empty() && creates > 1)
     }
 }
 
@@ -63,10 +81,11 @@ type StepKey = (Phase, usize);
 #[derive(Clone, Default)]
 struct Upstream {
     /// Whether this block's old objects must be deleted in an explicit `DeleteFirst` step. Without
-    /// that step, the state machine could update or delete a dependency while those objects still
-    /// exist.
+    /// that step, the state machine could delete a dependency while those objects still exist.
     awaits_deletions: bool,
-    has_replacement: bool,
+    has_apply: bool,
+    /// Whether an object is deleted ahead of a create, without waiting for its dependents' updates.
+    has_early_deletion: bool,
     has_deletion: bool,
     has_late_deletion: bool,
     /// The first `Apply` step found along each chain of dependencies that starts at this block.
@@ -83,25 +102,45 @@ struct Downstream {
     /// The dependents' steps of every phase. Only a `DeleteLast` step needs this set, so the set is
     /// not filled unless this block or a transitive dependency has such a step.
     all: BTreeSet<StepKey>,
+    /// Whether [`Block::is_in_use`] is set for this block or for a transitive dependent.
+    is_in_use: bool,
 }
 
 /// Converts the blocks' actions to steps, each with a list of the steps that must finish first.
 /// Steps that take part in no ordering constraint are omitted.
 pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
     let blocks = dependents_first(blocks);
-    let upstream = summarize_upstream(&blocks);
+    let mut creates = BTreeMap::new();
+    for block in &blocks {
+        *creates.entry(block.type_name.clone()).or_default() += block.creates;
+    }
+    let collides = Vec::from_iter(blocks.iter().map(|block| block.may_collide(&creates)));
+    let upstream = summarize_upstream(&blocks, &collides);
+    // The `DeleteFirst` steps for which the creates of each type wait.
+    let mut colliding = BTreeMap::<Text, BTreeSet<StepKey>>::new();
+    for (rank, block) in blocks.iter().enumerate().filter(|(at, _)| collides[*at]) {
+        let steps = colliding.entry(block.type_name.clone()).or_default();
+        steps.insert((Phase::DeleteFirst, rank));
+    }
     let mut downstream = vec![Downstream::default(); blocks.len()];
     let mut steps = BTreeMap::new();
     for (rank, mut block) in blocks.into_iter().enumerate() {
         let dependencies = std::mem::take(&mut block.dependencies);
         let mut waits = std::mem::take(&mut downstream[rank]);
-        for (phase, actions, after) in block_steps(block, &upstream[rank], &waits) {
+        waits.is_in_use |= block.is_in_use;
+        let deletions = colliding
+            .get(&block.type_name)
+            .filter(|_| block.creates > 0);
+        for (phase, actions, mut after) in
+            block_steps(block, collides[rank], &upstream[rank], &waits)
+        {
             // `waits` holds the prerequisites to pass on to the next blocks. Add this step, and
             // drop this step's own prerequisites, which are now implied.
             match phase {
                 Phase::DeleteFirst => waits.first_deletions = [(phase, rank)].into(),
                 Phase::DeleteLast => waits.all.retain(|(_, other)| *other == rank),
-                Phase::Apply | Phase::Remove => {}
+                Phase::Apply => after.extend(deletions.into_iter().flatten()),
+                Phase::Remove => {}
             }
             waits.all.insert((phase, rank));
             steps.insert((phase, rank), (actions, after));
@@ -109,6 +148,7 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
         for dependency in dependencies {
             let next = &mut downstream[dependency];
             next.first_deletions.extend(&waits.first_deletions);
+            next.is_in_use |= waits.is_in_use;
             if upstream[rank].has_late_deletion {
                 next.all.extend(&waits.all);
             }
@@ -121,21 +161,24 @@ pub(super) fn steps(blocks: Vec<Block>) -> Vec<PlannedStep> {
 /// step.
 fn block_steps(
     mut block: Block,
+    may_collide: bool,
     upstream: &Upstream,
     downstream: &Downstream,
 ) -> Vec<(Phase, StepActions, BTreeSet<StepKey>)> {
     let awaited = &downstream.first_deletions;
     let mut first = Vec::new();
-    if upstream.awaits_deletions || !awaited.is_empty() {
+    let is_forced = may_collide || upstream.awaits_deletions || upstream.has_early_deletion;
+    if is_forced || upstream.has_apply || !awaited.is_empty() {
         first.append(&mut block.replaced);
     }
-    if upstream.awaits_deletions {
+    // Many APIs refuse to delete an object that is in use. Such a deletion therefore waits for the
+    // updates of the dependents, which in turn may wait for the update of a dependency.
+    if is_forced || (upstream.has_apply && !downstream.is_in_use) {
         first.append(&mut block.removed);
     }
-    // A dependency is being replaced by delete-before-create, and its dependents must be deleted
-    // first. This overrides `create_first`, which would otherwise postpone these deletions to the
-    // end.
-    if upstream.has_replacement {
+    // A dependency is deleted ahead of a create, and its dependents must be deleted first. This
+    // overrides `create_first`, which would otherwise postpone these deletions to the end.
+    if upstream.has_early_deletion {
         first.append(&mut block.removed_last);
     }
     let last = [block.replaced_last, block.removed_last].concat();
@@ -159,7 +202,7 @@ fn block_steps(
     steps
 }
 
-fn summarize_upstream(blocks: &[Block]) -> Vec<Upstream> {
+fn summarize_upstream(blocks: &[Block], collides: &[bool]) -> Vec<Upstream> {
     let any_deletes_last = blocks.iter().any(Block::deletes_last);
     let mut all = vec![Upstream::default(); blocks.len()];
     for (rank, block) in blocks.iter().enumerate().rev() {
@@ -170,10 +213,11 @@ fn summarize_upstream(blocks: &[Block]) -> Vec<Upstream> {
             // block, B is kept and C is deleted. A's objects must be deleted before C. But C only
             // waits for B, which can settle while A's objects still exist, so an explicit step is
             // needed.
-            own.awaits_deletions |= beyond.awaits_deletions
-                || !direct.applied.is_empty()
-                || (direct.is_kept && beyond.has_deletion);
-            own.has_replacement |= beyond.has_replacement || !direct.replaced.is_empty();
+            own.awaits_deletions |=
+                beyond.awaits_deletions || (direct.is_kept && beyond.has_deletion);
+            own.has_apply |= beyond.has_apply || !direct.applied.is_empty();
+            own.has_early_deletion |=
+                beyond.has_early_deletion || !direct.replaced.is_empty() || collides[*dependency];
             own.has_late_deletion |= beyond.has_late_deletion || direct.deletes_last();
             own.has_deletion |=
                 beyond.has_deletion || !direct.removed.is_empty() || direct.deletes_last();

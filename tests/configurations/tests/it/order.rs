@@ -10,13 +10,13 @@ const CREATE_FIRST: &str = "lifecycle { create_before_destroy = true }";
 
 /// Returns resource arguments that make the test provider fail `operation` for as long as the file
 /// `../fault` exists, and creates that file.
-fn fault(project: &Project, operation: &str) -> String {
+pub(crate) fn fault(project: &Project, operation: &str) -> String {
     project.write("../fault", "");
     let file = project.path("../fault");
     format!("fault = \"fail_before@{operation}\"\nwhile_file = {file:?}")
 }
 
-fn clear_fault(project: &Project) {
+pub(crate) fn clear_fault(project: &Project) {
     std::fs::remove_file(project.path("../fault")).unwrap();
 }
 
@@ -73,6 +73,16 @@ fn removed_dependent_is_deleted_before_its_dependency_changes() {
     let project = applied(&[
         thing("a", "value = 1"),
         thing("b", "refs = [rehearsal_thing.a.id]"),
+    ]);
+    project.write("main.tf", &thing("a", "value = 2"));
+    assert_applies(&project, &[], &["delete b", "update a"]);
+}
+
+#[test]
+fn update_of_a_dependency_does_not_delete_an_object_that_is_in_use() {
+    let project = applied(&[
+        thing("a", "value = 1"),
+        thing("b", "refs = [rehearsal_thing.a.id]"),
         thing("c", "refs = [rehearsal_thing.b.id]"),
     ]);
     let blocks = [
@@ -80,7 +90,63 @@ fn removed_dependent_is_deleted_before_its_dependency_changes() {
         thing("c", "refs = [rehearsal_thing.a.id]"),
     ];
     project.write("main.tf", &blocks.concat());
-    assert_applies(&project, &[], &["delete b", "update a", "update c"]);
+    assert_applies(&project, &[], &["update a", "update c", "delete b"]);
+}
+
+#[test]
+fn count_shift_deletes_the_old_objects_before_it_creates_new_ones() {
+    let list = r#"
+        locals { names = ["a", "b", "c"] }
+        resource "rehearsal_thing" "item" {
+          count = length(local.names)
+          name  = local.names[count.index]
+          place = local.names[count.index]
+        }"#;
+    let user = thing("user", "refs = rehearsal_thing.item[*].id");
+    let project = applied(&[user, list.to_owned()]);
+    project.edit("\"a\", ", "");
+    project.apply();
+    let mut changes = project.cloud.take_changes();
+    changes[..3].sort();
+    changes[3..5].sort();
+    assert_eq!(changes[..3], ["delete a", "delete b", "delete c"]);
+    assert_eq!(changes[3..], ["create b", "create c", "update user"]);
+    project.assert_no_changes();
+}
+
+#[test]
+fn renamed_object_is_deleted_first_with_its_removed_dependents() {
+    let rest = |label: &str| {
+        thing(label, "")
+            + &format!(
+                "resource \"terraform_data\" \"{label}\" {{ input = rehearsal_thing.{label}.id }}\n"
+            )
+            + &thing("user", &format!("refs = [terraform_data.{label}.output]"))
+    };
+    let child = thing("child", "refs = [rehearsal_thing.old.id]");
+    let project = applied(&[rest("old"), child]);
+    project.write("main.tf", &rest("new"));
+    let changes = ["delete child", "delete old", "create new", "update user"];
+    assert_applies(&project, &[], &changes);
+}
+
+#[test]
+fn create_of_another_type_does_not_delete_an_object_that_is_in_use() {
+    let project = applied(&[thing("a", ""), thing("b", "refs = [rehearsal_thing.a.id]")]);
+    let other = "resource \"terraform_data\" \"other\" {}\n";
+    let user = thing("b", "refs = [terraform_data.other.id]");
+    project.write("main.tf", &(user + other));
+    assert_applies(&project, &[], &["update b", "delete a"]);
+}
+
+#[test]
+fn renamed_create_before_destroy_object_is_deleted_last() {
+    let blocks = |label: &str| {
+        thing(label, CREATE_FIRST) + &thing("user", &format!("refs = [rehearsal_thing.{label}.id]"))
+    };
+    let project = applied(&[blocks("old")]);
+    project.write("main.tf", &blocks("new"));
+    assert_applies(&project, &[], &["create new", "update user", "delete old"]);
 }
 
 #[test]
