@@ -3,6 +3,9 @@
 //! A create or update runs the query and stores the result. A read returns the current result
 //! without storing it. For example, when a newer image is released, the servers that use an image
 //! query do not change until the stack is submitted again.
+//!
+//! If the plan of a Terraform configuration has already run the query, the properties hold the
+//! result. A create or update then stores that result, and only a read runs the query.
 
 use std::sync::Arc;
 
@@ -13,7 +16,7 @@ use anneal_provider::{
 use serde_json::Value as Json;
 
 use crate::diagnostics::{call_failure, error_summary, format_problems, provider_failure};
-use crate::reserved::{METADATA, report_types};
+use crate::reserved::{METADATA, metadata, report_types};
 use crate::resource::secret_attributes;
 use crate::schema::Schema;
 use crate::session::{Session, Sessions};
@@ -52,7 +55,11 @@ impl DataSource<'_> {
     pub(crate) async fn apply(&self, request: ApplyRequest<'_>) -> Result<Applied, Failure> {
         match request {
             ApplyRequest::Create { properties, .. } | ApplyRequest::Update { properties, .. } => {
-                self.query(properties).await.map(Applied::Done)
+                let object = match metadata(properties, "result").and_then(Json::as_str) {
+                    Some(result) => self.planned_object(result)?,
+                    None => self.query(properties).await?,
+                };
+                Ok(Applied::Done(object))
             }
             ApplyRequest::Delete { .. } => Ok(Applied::Deleted),
         }
@@ -81,9 +88,18 @@ impl DataSource<'_> {
         }))
     }
 
+    fn reject(&self, reason: &str) -> Failure {
+        Failure::refused(format!("{}: {reason}", self.session.program.name))
+    }
+
+    fn planned_object(&self, result: &str) -> Result<ObjectState, Failure> {
+        let state = Value::from_state(result.as_bytes(), &self.state_type);
+        self.state_object(&state.map_err(|error| self.reject(&error.to_string()))?)
+    }
+
     async fn query(&self, properties: &Values) -> Result<ObjectState, Failure> {
         let provider = &self.session.program.name;
-        let reject = |reason: String| Failure::refused(format!("{provider}: {reason}"));
+        let reject = |reason: String| self.reject(&reason);
         let config = configuration(&self.schema.block, properties, &[])
             .map_err(|found| reject(format_problems(&found)))?;
         let config = config.to_wire(&self.state_type);
@@ -119,18 +135,18 @@ impl DataSource<'_> {
             return Err(provider_failure(provider, &provider_error));
         }
         let state = Value::from_wire(response.state.as_ref(), &self.state_type);
-        let state = state.map_err(|error| reject(error.to_string()))?;
+        self.state_object(&state.map_err(|error| reject(error.to_string()))?)
+    }
+
+    fn state_object(&self, state: &Value) -> Result<ObjectState, Failure> {
         match state.to_json() {
             Json::Object(mut attributes) => {
                 if self.is_hcl {
-                    report_types(&mut attributes, &self.state_type, &state);
+                    report_types(&mut attributes, &self.state_type, state);
                 }
                 Ok(self.to_object(attributes))
             }
-            _ => Err(reject(format!(
-                "data source {} returned no state",
-                self.type_name
-            ))),
+            _ => Err(self.reject(&format!("data source {} returned no state", self.type_name))),
         }
     }
 

@@ -10,7 +10,7 @@ use serde_json::Value as Json;
 use crate::value::{Type, TypeExt as _, Value};
 
 /// The reserved property `$terraform`. Holds the data of a Terraform resource that is not in the
-/// provider's schema, under the keys `provider_meta`, `provisioners` and `types`.
+/// provider's schema, under the keys `provider_meta`, `provisioners`, `result` and `types`.
 pub const METADATA: &str = anneal_provider::TERRAFORM_PROPERTY;
 /// The reserved attribute in which Anneal records the concrete types of an object's dynamically
 /// typed values.

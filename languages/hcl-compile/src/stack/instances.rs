@@ -25,6 +25,8 @@ pub(super) struct Instance<'a> {
     pub(super) planned: &'a Value,
     /// The value to which references to this instance resolve.
     pub(super) term: Term,
+    /// Whether the instance is a data source that the plan has read, with `planned` as the result.
+    pub(super) is_read: bool,
 }
 
 pub(super) type Terms<'a> = BTreeMap<&'a InstanceAddress, Term>;
@@ -53,6 +55,8 @@ pub(super) fn collect<'a>(
         )
     });
     planned.extend(changes.map(|change| (&change.address, (&*change.provider, &change.after))));
+    let reads = plan.resources.iter().filter(|it| it.action == Action::Read);
+    let deferred_reads: BTreeSet<_> = reads.map(|change| &change.address).collect();
     let (mut instances, mut terms) = (Vec::new(), Terms::new());
     for (resource, keys) in &plan.resource_keys {
         let declaration = resource.config_resource();
@@ -91,6 +95,9 @@ pub(super) fn collect<'a>(
                 schema: schema.clone(),
                 planned: value,
                 term,
+                is_read: address.resource.mode == ResourceMode::Data
+                    && !deferred_reads.contains(address)
+                    && value.is_wholly_known(),
             });
         }
     }

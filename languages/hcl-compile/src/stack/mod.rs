@@ -93,7 +93,8 @@ pub struct Compilation {
 /// instance keys and the results of data sources, and must not be a destroy plan.
 ///
 /// A data source that depends on a managed resource always compiles to a stack resource, even if
-/// its result is already known. This keeps the compiled stack the same before and after an apply.
+/// its result is already known. This keeps the definitions of its dependents the same before and
+/// after an apply.
 ///
 /// If any value must be evaluated just before a provider call (see the `late` module), the result
 /// has a null parameter named [`LATE_KEY`]. The caller must fill in that parameter.

@@ -8,7 +8,7 @@ use anneal_definition::{CompiledResource, Definition, Fragment, Meta, body, budg
 use anneal_hcl_config::address::ResourceMode;
 use anneal_hcl_plan::ProviderInstance;
 use anneal_hcl_syntax::Diagnostic;
-use anneal_hcl_value::{Marks, Name, Value};
+use anneal_hcl_value::{Marks, Name, Value, json};
 
 use super::instances::Instance;
 use super::{Compiler, check_depth, provisioners, settings};
@@ -153,6 +153,9 @@ impl<'a> Compiler<'a> {
         if !types.is_empty() {
             reserved.insert("types".into(), Term::object(types));
         }
+        if instance.is_read {
+            reserved.insert("result".into(), planned_result(instance)?);
+        }
         let meta = self.provider_meta(site, instance)?;
         reserved.extend(meta.map(|meta| ("provider_meta".into(), meta)));
         let (steps, is_late) = self.provisioners(site, instance)?.unzip();
@@ -203,6 +206,16 @@ impl<'a> Compiler<'a> {
             line: span.start().line,
         }
     }
+}
+
+/// Encodes the result that the plan read from a data source, as in a state file. The apply stores
+/// this result instead of reading again, so that dependents get the values that the plan showed.
+fn planned_result(instance: &Instance<'_>) -> Result<Term, Obstacle> {
+    let value = instance.planned.unmark_deep().0;
+    let text = json::encode_typed(&value, &instance.schema.block.implied_type());
+    let text = text.map_err(Obstacle::invalid)?;
+    // The text includes the sensitive attributes, so it is masked as a whole.
+    Ok(Value::string(text).with_marks(Marks::SENSITIVE).into())
 }
 
 fn type_of(term: &Term) -> Term {

@@ -171,6 +171,56 @@ fn data_source_that_depends_on_a_resource_is_read_again() {
     project.assert_no_changes();
 }
 
+/// Applies a configuration in which `copy` takes its value from a data source that depends on a
+/// resource. The data source finds the object `outside`, whose value is 1.
+fn with_dependent_data_source() -> Project {
+    let project = Project::new(
+        r#"
+        resource "terraform_data" "name" { input = "outside" }
+        data "rehearsal_thing" "found" { name = terraform_data.name.output }
+        resource "rehearsal_thing" "copy" {
+          name  = "copy"
+          value = data.rehearsal_thing.found.value
+        }"#,
+    )
+    .with_provider();
+    project.cloud.insert("outside", 1);
+    project.apply();
+    project.cloud.take_changes();
+    project
+}
+
+#[test]
+fn saved_plan_applies_the_data_that_it_read() {
+    let project = with_dependent_data_source();
+    for (planned, changes) in [(1, &[][..]), (2, &["update copy"])] {
+        project.cloud.set_value("outside", planned);
+        project.ok(&["plan", "-out=../saved"]);
+        project.cloud.set_value("outside", 9);
+        project.take_calls();
+        project.ok(&["apply", "--yes", "../saved"]);
+        assert!(!project.take_calls().contains_key("ReadDataSource"));
+        assert_eq!(project.cloud.take_changes(), changes);
+        assert_eq!(project.cloud.object("copy")["value"], planned);
+    }
+    let check = project.anneal().run(&["stack", "check", "app"]);
+    assert!(check.out.contains("1 drifted"), "{check:#?}");
+    project.cloud.set_value("outside", 2);
+    let check = project.anneal().run(&["stack", "check", "app"]);
+    assert!(check.out.contains("0 drifted"), "{check:#?}");
+}
+
+#[test]
+fn targeted_apply_does_not_pass_new_data_to_other_resources() {
+    let project = with_dependent_data_source();
+    project.cloud.set_value("outside", 2);
+    project.write("other.tf", r#"resource "terraform_data" "other" {}"#);
+    project.ok(&["apply", "--yes", "-target=terraform_data.other"]);
+    assert_eq!(project.cloud.take_changes(), [""; 0]);
+    project.apply();
+    assert_eq!(project.cloud.take_changes(), ["update copy"]);
+}
+
 #[test]
 fn state_import_refuses_to_change_or_lose_objects() {
     let project = Project::new(r#"resource "terraform_data" "a" { input = "new" }"#);
