@@ -9,7 +9,7 @@ use anneal_planner::{
     submit::SubmitError,
 };
 use anneal_proto::v1;
-use anneal_provider::{Sandbox, default_host_dir};
+use anneal_provider::{Sandbox, Seals, default_host_dir};
 
 /// Plans the configuration in the header's `local_directory` for a stack that does not exist yet.
 /// The plan can be displayed but not applied. This function blocks.
@@ -34,10 +34,12 @@ pub fn preview_without_stack(
         cluster_id: "",
         host: "",
         stack: None,
+        deleted_stack: None,
         output_reader: None,
         limits,
         policy: &Default::default(),
         sandbox: &Sandbox::default(),
+        seals: &Seals::default(),
         incremental: None,
         repeats: None,
     })

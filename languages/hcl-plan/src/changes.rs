@@ -55,6 +55,9 @@ pub struct Plan {
     /// Old objects that have been replaced but not deleted yet. The planner leaves this list empty;
     /// the caller fills it in so that the objects are displayed with the plan.
     pub deposed: Vec<DeposedObject>,
+    /// In a destroy plan, the address in the prior state of each object that moved, by its new
+    /// address. As in Terraform, the changes of such a plan do not show moves.
+    pub hidden_moves: BTreeMap<InstanceAddress, InstanceAddress>,
     pub coverage: Coverage,
     /// The part of each module that an incremental plan can skip. Empty unless
     /// [`Options::omitted`](crate::Options::omitted) is set.
@@ -70,6 +73,13 @@ pub struct DeposedObject {
 }
 
 impl Plan {
+    /// Returns the address under which the state holds the object that `change` affects.
+    pub fn stored_address<'a>(&'a self, change: &'a ResourceChange) -> &'a InstanceAddress {
+        let previous = change.previous_address.as_ref();
+        let previous = previous.or_else(|| self.hidden_moves.get(&change.address));
+        previous.unwrap_or(&change.address)
+    }
+
     /// Returns whether any instance of `block` is within the scope of the plan, meaning that the
     /// block is neither deferred nor excluded by `-target`. The configuration need not declare the
     /// block.

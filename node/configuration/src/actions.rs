@@ -30,7 +30,12 @@ pub(crate) fn add_unfinished_deletions(
 ) {
     let count = plan.resources.len();
     let unfinished = stored.managed().filter(|it| it.1.private.is_empty());
-    for (address, instance) in unfinished.filter(|it| !survives(&it.1.name)) {
+    let mut unfinished: BTreeMap<_, _> = unfinished.filter(|it| !survives(&it.1.name)).collect();
+    // The plan already covers the objects that `lost_creates` has found.
+    for change in plan.resources.iter().chain(&plan.drift) {
+        unfinished.remove(plan.stored_address(change));
+    }
+    for (address, instance) in unfinished {
         let record = anneal_hcl_compile::InstanceRecord::parse(&instance.fragment);
         let declared = record.and_then(|record| record.provider_instance());
         let Some(provider) = declared.or_else(|| applied_provider(instance)) else {
@@ -73,14 +78,14 @@ pub(crate) fn managed(
     let changes = plan.resources.iter();
     for change in changes.filter(|it| it.address.resource.mode == ResourceMode::Managed) {
         let drift = drift.remove(&change.address).map(drift_kind);
-        let mut planned = existing(change, stored, action(change));
+        let mut planned = existing(plan, change, stored, action(change));
         if matches!(change.action, Action::Delete | Action::Forget) {
             instances.extend(planned.instance.is_some().then_some(planned));
             continue;
         }
         let is_converted = planned.type_name != *change.address.resource.type_name;
         if is_converted && planned.instance.is_some() {
-            instances.push(existing(change, stored, InstanceAction::Forget));
+            instances.push(existing(plan, change, stored, InstanceAction::Forget));
             planned.instance = None;
         }
         planned.name = change.address.to_resource_name();
@@ -99,7 +104,7 @@ pub(crate) fn managed(
     // deleted externally. Its stored instance must still be removed.
     let vanished = drift.into_values().filter(|it| it.action == Action::Delete);
     for change in vanished.filter(|change| plan.covers_instance(&change.address)) {
-        let mut planned = existing(change, stored, InstanceAction::Delete);
+        let mut planned = existing(plan, change, stored, InstanceAction::Delete);
         planned.drift = Some(RecordedDrift::Vanished);
         instances.extend(planned.instance.is_some().then_some(planned));
     }
@@ -109,11 +114,12 @@ pub(crate) fn managed(
 /// Plans `action` for the existing instance that `change` affects. If the resource has moved, uses
 /// the previous address, under which the instance is still stored.
 fn existing(
+    plan: &Plan,
     change: &ResourceChange,
     stored: &Stored<'_>,
     action: InstanceAction,
 ) -> PlannedInstance {
-    let address = change.previous_address.as_ref().unwrap_or(&change.address);
+    let address = plan.stored_address(change);
     PlannedInstance {
         name: address.to_resource_name(),
         type_name: address.resource.type_name.to_string(),
@@ -171,8 +177,8 @@ fn export(change: &ResourceChange, object: &StateObject) -> Result<(String, Byte
     ))
 }
 
-/// Returns the data sources whose stored results are out of date. The apply must read them again,
-/// so that their dependents get the values that the plan showed.
+/// Returns the data sources whose stored results are out of date. The apply stores the result that
+/// the plan read, or reads the data source if the plan deferred the read.
 pub(crate) fn outdated_data_sources(
     plan: &Plan,
     stored: &Stored<'_>,

@@ -17,7 +17,7 @@ pub(crate) fn graph(plan: &Plan, stored: &Stored<'_>, instances: &[PlannedInstan
         return BlockGraph::default();
     }
     let moves = plan.resources.iter().filter_map(|change| {
-        let previous = change.previous_address.as_ref()?;
+        let previous = Some(plan.stored_address(change)).filter(|it| **it != change.address)?;
         Some((previous.config_resource(), change.address.config_resource()))
     });
     let moves: BTreeMap<_, _> = moves.collect();

@@ -5,7 +5,8 @@
 //!
 //! The values exist only in the memory of this member, and belong to a single apply. Each ephemeral
 //! resource is opened once per apply, so that, for example, all resources get the same generated
-//! password.
+//! password. If the member loses the values before the apply has finished, the remaining actions
+//! that need an ephemeral resource fail, because opening the resource again may give another value.
 
 mod evaluation;
 mod reads;
@@ -15,6 +16,7 @@ mod sources;
 
 use std::collections::BTreeMap;
 use std::path::PathBuf;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -57,6 +59,9 @@ pub struct LateInputs {
 struct Apply {
     stack: StackKey,
     created: Instant,
+    /// Whether `session` holds every ephemeral value that the apply has used. False if another
+    /// process computed the plan, or once the session has been closed.
+    is_intact: AtomicBool,
     /// The values of the ephemeral variables. Empty if another process computed the plan.
     variables: Mutex<InputValues>,
     /// Cached results of data sources and ephemeral resources. The lock is held for a whole
@@ -117,12 +122,14 @@ impl LateInputs {
             let settings = parameters.as_ref().and_then(LateSettings::read);
             if let Some((settings, stack)) = settings.filter(|it| it.apply == id).zip(stack) {
                 session.is_committed = true;
-                session.maintain(
-                    match self.stacks.is_converged(stack) && !settings.continues {
-                        true => CONVERGED_IDLE_TIMEOUT,
-                        false => UNFINISHED_IDLE_TIMEOUT,
-                    },
-                );
+                let timeout = if self.stacks.is_converged(stack) && !settings.continues {
+                    CONVERGED_IDLE_TIMEOUT
+                } else {
+                    UNFINISHED_IDLE_TIMEOUT
+                };
+                if session.maintain(timeout) {
+                    apply.is_intact.store(false, Ordering::Relaxed);
+                }
             } else if session.is_committed || apply.created.elapsed() > COMMIT_TIMEOUT {
                 session.close();
                 lock(&self.applies).remove(&id);
@@ -153,7 +160,9 @@ impl LateInputs {
         // reads their current values.
         variables.retain(|_, input| !input.is_from_secret);
         let stack = StackKey::Planned(namespace.to_owned(), name.to_owned());
-        *lock(&self.apply(id, stack).variables) = variables;
+        let apply = self.apply(id, stack);
+        *lock(&apply.variables) = variables;
+        apply.is_intact.store(true, Ordering::Relaxed);
     }
 
     fn apply(&self, id: &str, stack: StackKey) -> Arc<Apply> {
@@ -162,6 +171,7 @@ impl LateInputs {
             Arc::new(Apply {
                 stack,
                 created: Instant::now(),
+                is_intact: AtomicBool::new(false),
                 variables: Mutex::default(),
                 session: Mutex::default(),
             })
@@ -184,6 +194,7 @@ impl LateInputs {
             request,
             settings: &settings,
             variables: lock(&apply.variables).clone(),
+            is_intact: apply.is_intact.load(Ordering::Relaxed),
         };
         match request.provider.is_empty() {
             true => session.resource(|reads| evaluation.run(reads)),

@@ -15,6 +15,7 @@ mod document;
 mod files;
 mod late;
 mod load;
+mod lost_creates;
 mod namespace;
 mod partial_destroy;
 mod pin;

@@ -50,8 +50,7 @@ fn retained(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<String> {
         .filter(|it| plan.covers_instance(&it.address));
     let changes = plan.resources.iter().chain(vanished);
     for change in changes.filter(|change| change.action == Action::Delete) {
-        let deleted = change.previous_address.as_ref().unwrap_or(&change.address);
-        retained.remove(&deleted.to_resource_name());
+        retained.remove(&plan.stored_address(change).to_resource_name());
     }
     let others = stored.current.values();
     let others = others.filter(|instance| managed_address(&instance.name).is_none());

@@ -67,6 +67,9 @@ pub(crate) struct Record {
     /// directory.
     #[prost(bool, tag = "12")]
     is_directory_lost: bool,
+    /// [`ConfigurationRequest::deleted_stack`], or zero. `None` in the records of earlier releases.
+    #[prost(uint64, optional, tag = "13")]
+    deleted_stack: Option<u64>,
     /// The names of the ephemeral variables that were set for the plan. The apply must set the same
     /// variables, but their values may differ.
     #[prost(string, repeated, tag = "20")]
@@ -113,6 +116,13 @@ impl Record {
         if (decoded.stack_id, decoded.revision) != base(request) {
             return Err(stale("the stack has changed since the plan was created"));
         }
+        // The plan for a new stack also matches after that stack is gone again. The stack may have
+        // been abandoned, in which case its objects still exist.
+        if decoded.deleted_stack.is_some() && decoded.deleted_stack < request.deleted_stack {
+            return Err(stale(
+                "the stack was created and then deleted or abandoned after the plan was created",
+            ));
+        }
         Ok(Some(decoded))
     }
 
@@ -144,6 +154,7 @@ impl Record {
             seed: reviewed.map_or_else(rand::random, Self::seed).to_vec(),
             trusts_observations: reviewed.map_or(trusts, |it| it.trusts_observations),
             is_directory_lost,
+            deleted_stack: request.deleted_stack.or(Some(0)),
             ..Self::default()
         }
     }

@@ -38,7 +38,7 @@ use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
 use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
-use crate::{document, load, namespace, state_import};
+use crate::{document, load, lost_creates, namespace, state_import};
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
                                every object.\nTo read them all, pass -refresh=true.";
@@ -260,6 +260,8 @@ impl Run<'_> {
         plugins.start_all();
         if self.request.terraform_state.is_none() {
             stored::assign_types(&mut state, stored, &plugins);
+            let records = (self.host_directory, self.request.seals);
+            lost_creates::add(&mut state, stored, &plugins, records);
         }
         // Skip providers whose plugin is unavailable. Planning reports that error later, at the
         // block that uses the provider.
@@ -314,8 +316,14 @@ impl Run<'_> {
             return notes;
         };
         if !stack.is_converged {
-            let note = "an earlier apply is unfinished or has failed. Applying continues its work.";
-            notes.push(note.to_owned());
+            let effect = if self.configuration.targets.is_empty() {
+                "Applying continues its work."
+            } else {
+                "Its work outside the targets is left to a later plan."
+            };
+            notes.push(format!(
+                "an earlier apply is unfinished or has failed. {effect}"
+            ));
         }
         notes.extend(self.lost_directory_note());
         notes

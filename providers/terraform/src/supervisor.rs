@@ -17,7 +17,7 @@ mod sandboxed;
 mod serve;
 mod start_error;
 
-pub(crate) use calls::{decode_record, remove_unneeded};
+pub(crate) use calls::{decode_record, read_record, remove_unneeded};
 pub(crate) use launch::{launch_main, supervisor_main};
 pub(crate) use layout::{SupervisorDir, connect_supervisor};
 pub use plugin::Lifetime;

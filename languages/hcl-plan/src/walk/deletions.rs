@@ -73,6 +73,11 @@ impl<'a> Walk<'a> {
         self.plan.prior_state.resources.extend(refreshed);
         let doomed = mem::take(&mut self.doomed).into_iter();
         tasks.extend(doomed.filter(|task| self.plan.covers_instance(&task.address)));
+        if self.mode == Mode::Destroy {
+            let moves = (tasks.iter())
+                .filter_map(|task| Some((task.address.clone(), task.previous_address.clone()?)));
+            self.plan.hidden_moves.extend(moves);
+        }
         let (forgotten, mut tasks): (Vec<_>, Vec<_>) = (tasks.into_iter()).partition(|task| {
             self.mode == Mode::Plan && refactorings.is_forgotten(&task.address.config_resource())
         });

@@ -1,7 +1,7 @@
 //! Evaluates the late inputs of one resource or provider. Late inputs are arguments that are
 //! computed at call time instead of being stored, such as ephemeral values.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
@@ -50,6 +50,18 @@ impl EvaluationError {
                  configuration no longer declares; restore the block and run `anneal apply` \
                  again"
                 .to_owned(),
+            is_permanent: true,
+        }
+    }
+
+    fn lost(address: &InstanceAddress) -> Self {
+        Self {
+            message: format!(
+                "the value of {address} is no longer in memory, for example because the member \
+                 that planned this apply has stopped, and a new value could differ from the one \
+                 that other resources have received; run `anneal apply` again, after increasing \
+                 the write-only version argument of each resource that must share the value"
+            ),
             is_permanent: true,
         }
     }
@@ -113,6 +125,8 @@ pub(super) struct Evaluation<'a> {
     pub(super) sandbox: &'a Sandbox,
     /// The values of the ephemeral variables. They are kept only in memory, so some may be missing.
     pub(super) variables: InputValues,
+    /// Whether this member still has every ephemeral value that the apply has used.
+    pub(super) is_intact: bool,
 }
 
 /// Evaluates the expressions of a loaded configuration against the stack's current objects.
@@ -152,12 +166,16 @@ impl Evaluation<'_> {
         let loaded = anneal_hcl_config::load(&mut loader, &sources, &host, workspace, &mut errors);
         let mut loaded = loaded.ok_or(errors)?;
         loaded.inputs.extend(self.variables.clone());
+        // Providers may get new credentials at any time, but resources must agree on their values.
+        let is_resource = self.request.provider.is_empty();
         let providers = LazyProviders {
             plugins: Arc::new(self.plugins(&loaded.config, access)?),
             policy: self.policy,
             reads: RefCell::new(reads),
             remote_states: &settings.remote_states,
-            pins: self.request.provider.is_empty(),
+            pins: is_resource,
+            refuses_ephemerals: is_resource && stack.is_applying && !self.is_intact,
+            refused: OnceCell::new(),
             unconfigured: RefCell::default(),
         };
         let given = settings
@@ -179,9 +197,14 @@ impl Evaluation<'_> {
                 ..Options::default()
             },
         };
-        match self.request.provider.is_empty() {
-            true => evaluator.resource(self.request),
-            false => evaluator.provider(&self.request.provider),
+        let outcome = if is_resource {
+            evaluator.resource(self.request)
+        } else {
+            evaluator.provider(&self.request.provider)
+        };
+        match providers.refused.get() {
+            Some(address) => Err(EvaluationError::lost(address)),
+            None => outcome,
         }
     }
 

@@ -1,6 +1,6 @@
 //! Shares the results of data sources and ephemeral resources between the evaluations of an apply.
 
-use std::cell::RefCell;
+use std::cell::{OnceCell, RefCell};
 use std::collections::{BTreeMap, VecDeque};
 use std::slice;
 use std::sync::Arc;
@@ -101,6 +101,10 @@ pub(super) struct LazyProviders<'a> {
     /// Whether to pin each value that is read, so that the rest of the apply gets the same value.
     /// True when evaluating a resource's arguments, and false for a provider's arguments.
     pub(super) pins: bool,
+    /// Whether ephemeral resources are refused, because the apply's earlier values are lost.
+    pub(super) refuses_ephemerals: bool,
+    /// The first ephemeral resource that was refused.
+    pub(super) refused: OnceCell<InstanceAddress>,
     pub(super) unconfigured: RefCell<BTreeMap<ProviderInstance, Value>>,
 }
 
@@ -113,6 +117,11 @@ impl LazyProviders<'_> {
         }
         if let Err(violation) = namespace::check_type(self.policy, &request.address.resource) {
             return Response::error(violation.to_string(), String::new());
+        }
+        let is_ephemeral = request.address.resource.mode == ResourceMode::Ephemeral;
+        if is_ephemeral && self.refuses_ephemerals {
+            self.refused.get_or_init(|| request.address.clone());
+            return Response::error("the value is no longer in memory".to_owned(), String::new());
         }
         let mut reads = self.reads.borrow_mut();
         if let Some(value) = reads.reuse(request, self.pins) {
@@ -132,7 +141,6 @@ impl LazyProviders<'_> {
         let response = self.plugins.read(slice::from_ref(request)).pop();
         let response = response.unwrap_or_else(unsupported);
         if let Some(value) = &response.value {
-            let is_ephemeral = request.address.resource.mode == ResourceMode::Ephemeral;
             let result = ReadResult {
                 config: request.config.clone(),
                 value: value.clone(),

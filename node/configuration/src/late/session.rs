@@ -80,12 +80,14 @@ impl Session {
     }
 
     /// Closes the session if no evaluation has run for `timeout`. Otherwise, renews the session's
-    /// open ephemeral resources.
-    pub(super) fn maintain(&mut self, timeout: Duration) {
-        if self.used.is_some_and(|used| used.elapsed() > timeout) {
+    /// open ephemeral resources. Returns whether the session was closed.
+    pub(super) fn maintain(&mut self, timeout: Duration) -> bool {
+        let is_idle = self.used.is_some_and(|used| used.elapsed() > timeout);
+        if is_idle {
             self.close();
         }
         self.reads.renew();
+        is_idle
     }
 
     /// Closes the ephemeral resources, and forgets all values.

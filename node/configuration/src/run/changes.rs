@@ -186,6 +186,12 @@ impl Run<'_> {
             }
             Some(_) => (None, None),
         };
+        // A resource that the plan leaves out stays declared only if it has an object. Otherwise,
+        // the apply would continue a create that the plan does not show.
+        let mut declared = stack.declared.clone();
+        declared.retain(|name| {
+            session.stored.current.contains_key(&**name) || stack.importing.contains(name)
+        });
         let outputs = stack.outputs.iter();
         CompileOptions {
             plugins: session.programs.clone(),
@@ -195,7 +201,7 @@ impl Run<'_> {
             time: record.time,
             seed: record.seed(),
             omitted_providers: self.omitted_providers(),
-            declared: stack.declared.clone(),
+            declared,
             outputs: outputs.map(|it| (it.0.clone(), it.1.to_vec())).collect(),
         }
     }

@@ -13,7 +13,7 @@ use anneal_store::replica::Replica;
 
 use super::{
     ConfigurationPlan, InstanceAction, PlannedInstance, RecordedDrift, StoredInstance, StoredStack,
-    blocks, order,
+    blocks, order, retained,
 };
 use crate::submit::{StackReader as _, SubmitError};
 
@@ -127,8 +127,9 @@ fn restored(
 /// leaves them out.
 ///
 /// The state machine normally updates an instance whenever a dependency's values change. The result
-/// therefore lists the excluded dependents of the planned instances, and the instances that an
-/// earlier partial plan skipped and that are still excluded.
+/// therefore lists the excluded dependents of the planned instances and of data sources, which are
+/// evaluated again for every revision. The result also lists the excluded instances that have
+/// pending work, or that an earlier partial plan skipped.
 fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> Vec<InstanceId> {
     if plan.retained.is_empty() {
         return Vec::new();
@@ -144,8 +145,17 @@ fn skipped(replica: &Replica, stack: &StoredStack, plan: &ConfigurationPlan) -> 
     }
     let instances = stack.instances.iter();
     let retained = instances.filter(|it| plan.retained.contains(&it.name));
-    let retained = retained.map(|it| InstanceId(it.id));
-    retained.filter(|id| affected.contains(id)).collect()
+    for stored in stack
+        .instances
+        .iter()
+        .filter(|it| it.type_name.starts_with("data."))
+    {
+        let id = InstanceId(stored.id);
+        replica.read(|state| affected.extend(state.dependent_instances(id).chain([id])));
+    }
+    let is_pending = |stored: &StoredInstance| !stored.is_settled && !stored.is_deposed;
+    let skipped = retained.filter(|it| is_pending(it) || affected.contains(&InstanceId(it.id)));
+    skipped.map(|it| InstanceId(it.id)).collect()
 }
 
 fn ends_instance(planned: &PlannedInstance) -> bool {
@@ -225,7 +235,11 @@ pub(super) fn check_unfinished_deletions_are_targeted(
     let omitted = stack.instances.iter().find(|it| {
         it.awaits_deletion
             && !(it.is_deposed || planned.contains(&it.id) || is_targeted(&it.name))
-            && replica.read(|state| state.is_stateful(InstanceId(it.id)))
+            && replica.read(|state| {
+                let is_withdrawn = plan.retained.contains(&it.name)
+                    && retained::can_withdraw_replacement(state, it);
+                !is_withdrawn && state.is_stateful(InstanceId(it.id))
+            })
     });
     match omitted {
         Some(instance) => Err(SubmitError::Argument(format!(

@@ -13,7 +13,7 @@ use anneal_definition::{
 use anneal_provider::{Registry, is_hosted};
 use anneal_statemachine::{
     command::{Difference, ExistingObject, Import, StackOptions},
-    id::{StackId, Text},
+    id::Text,
 };
 use serde_json::Value;
 
@@ -24,7 +24,6 @@ use crate::submit::{
     difference::{StackDeclaration, for_existing_stack, for_new_stack, is_unchanged, of_changes},
     import::disambiguate_ids,
     plugin_catalog::{SCHEMA_TIMEOUT, block_with_timeout},
-    rollback::restore_resource,
 };
 
 /// Compares a compiled Terraform configuration with the stored stack, and builds the `Difference`
@@ -86,7 +85,6 @@ impl Declarer<'_> {
                 definition.policy.moved_from = moves.get(&*set.name).map(|old| (*old).into());
             }
         }
-        self.drop_removed_dependencies(current.id, &names, &mut difference)?;
         Ok(difference)
     }
 
@@ -174,34 +172,6 @@ impl Declarer<'_> {
             moves.insert(new, old);
         }
         Ok(moves)
-    }
-
-    /// Removes dangling `depends_on` entries. The resources in `retained` keep their stored
-    /// definitions, which may still depend on resources that this change removes.
-    fn drop_removed_dependencies(
-        &self,
-        stack: StackId,
-        declared: &HashSet<Text>,
-        difference: &mut Difference,
-    ) -> Result<(), SubmitError> {
-        let removed: HashSet<&Text> = difference.remove.iter().collect();
-        for name in self.retained.iter().map(|name| Text::from(name.as_str())) {
-            if declared.contains(&name) || removed.contains(&name) {
-                continue;
-            }
-            let Some(mut desired) = self.stored.desired(stack, &name) else {
-                continue;
-            };
-            if desired.depends_on.iter().any(|it| removed.contains(it)) {
-                let kept = desired.depends_on.iter().filter(|it| !removed.contains(it));
-                let kept = kept.cloned().collect();
-                desired.extras.edit(|extras| extras.depends_on = kept);
-                difference
-                    .set
-                    .push(restore_resource(self.stored, name, desired)?);
-            }
-        }
-        Ok(())
     }
 }
 

@@ -12,7 +12,7 @@ use std::sync::Arc;
 use anneal_definition::{Compiled, Files, Limits, ParameterValues};
 use anneal_policy::Policy;
 use anneal_proto::v1;
-use anneal_provider::{Sandbox, Values};
+use anneal_provider::{Sandbox, Seals, Values};
 use bytes::Bytes;
 
 use crate::submit::{OutputReader, SubmitError};
@@ -48,11 +48,15 @@ pub struct ConfigurationRequest<'a> {
     pub host: &'a str,
     /// `None` if the stack does not exist.
     pub stack: Option<&'a StoredStack>,
+    /// If the stack does not exist, the id of the last deleted stack that had its name.
+    pub deleted_stack: Option<u64>,
     /// Reads the outputs of other stacks. `None` if the configuration is planned without a cluster.
     pub output_reader: Option<&'a dyn OutputReader>,
     pub limits: &'a Limits,
     pub policy: &'a Policy,
     pub sandbox: &'a Sandbox,
+    /// The keys of the call records on this host. See [`StoredInstance::lost_create`].
+    pub seals: &'a Seals,
     /// Enables incremental planning, which skips unchanged modules. The plan then also fills in
     /// [`ConfigurationPlan::unchanged_modules`] for the next plan.
     pub incremental: Option<Incremental<'a>>,
@@ -150,6 +154,9 @@ pub struct StoredStack {
     pub revision: u64,
     pub is_deleting: bool,
     pub is_converged: bool,
+    /// Whether the current revision has never converged. Unlike `is_converged`, this field ignores
+    /// drift repairs.
+    pub is_applying: bool,
     /// Whether the stack was only partly loaded, for an incremental plan. If so, `declared` and
     /// `instances` leave out the resources in [`Incremental::omitted`].
     pub is_partial: bool,
@@ -163,6 +170,8 @@ pub struct StoredStack {
     pub outputs: Vec<(String, Bytes)>,
     /// The names of the resources that have a definition, whether or not they have an object.
     pub declared: BTreeSet<String>,
+    /// The names of the resources whose import has not finished.
+    pub importing: BTreeSet<String>,
     /// Every instance that may have an object, including those of removed resources.
     pub instances: Vec<StoredInstance>,
 }
@@ -197,6 +206,10 @@ pub struct StoredInstance {
     pub is_deletion_unknown: bool,
     /// Whether the instance matches its definition, and no action is pending or running.
     pub is_settled: bool,
+    /// The index of the last log entry that changed the instance.
+    pub last_change: u64,
+    /// The idempotency key of the instance's create, if its engine stopped before it had a result.
+    pub lost_create: Option<String>,
     pub drift: Option<RecordedDrift>,
 }
 

@@ -3,6 +3,7 @@
 //! The `stored` module loads the stack, and a [`ConfigurationPlanner`] plans the configuration
 //! against that stack. `declare` converts the plan to definition changes, and `actions` converts
 //! the plan to actions on instances. `blocks` and `order` determine the order of those actions.
+//! `retained` and `running` deal with the unfinished work of earlier applies.
 //!
 //! `host` chooses where to plan: a stack with a working directory is planned on the host of that
 //! directory. `incremental` and `cache` let plans of large stacks skip unchanged modules.
@@ -16,6 +17,8 @@ mod incremental;
 mod interface;
 mod order;
 mod prepare;
+mod retained;
+mod running;
 mod stacks;
 mod stored;
 

@@ -18,7 +18,7 @@ use super::{
     },
     cache::{CachedModules, ModuleCache},
     declare::Declarer,
-    planning_host,
+    planning_host, retained, running,
     stacks::isolation,
     stored,
 };
@@ -109,6 +109,12 @@ impl ConfigurationSources<'_> {
         }
         let options = stack_options(header, job.base.as_ref())?;
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
+        let deleted_stack = replica.read(|state| {
+            let mut deleted = state.deleted_stacks().filter(|_| stack.is_none());
+            deleted
+                .rfind(|(_, row)| *row.namespace == header.namespace && *row.name == header.name)
+                .map(|(id, _)| id.0)
+        });
         let attempt = self.planner.plan(&ConfigurationRequest {
             header,
             files: &received.files,
@@ -117,10 +123,12 @@ impl ConfigurationSources<'_> {
             cluster_id: &replica.addressee().cluster_id,
             host: self.monitor.host(),
             stack,
+            deleted_stack,
             output_reader: self.compiler.output_reader.as_deref(),
             limits: &self.compiler.limits,
             policy: &policy,
             sandbox: &sandbox,
+            seals: &replica.host_seals(),
             incremental,
             repeats: job.repeats,
         })?;
@@ -242,6 +250,8 @@ impl ConfigurationSources<'_> {
         };
         difference.consent = Consent::Actions(Box::default());
         if let Some((current, stack)) = base {
+            running::check(replica, stack, plan, &difference)?;
+            retained::withdraw_pending_work(replica, stack, &plan.retained, &mut difference)?;
             check_removals(replica, current, &difference)?;
             check_deletions_are_planned(replica, stack, &plan.instances, &difference)?;
             let mut actions = planned_actions(replica, stack, plan, &difference)?;

@@ -1,15 +1,18 @@
 //! Reads the stored stack against which a configuration is planned.
 
-use std::{collections::BTreeSet, io};
+use std::io;
 
 use anneal_statemachine::{
     StateMachine,
     digest::Digest,
     id::{InstanceId, Text},
-    row::{InstanceRow, ObservedState, ReportedDrift},
+    row::{Action, InstanceRow, ObservedState, ReportedDrift},
     view::{Phase, ResourceView},
 };
-use anneal_store::replica::{Replica, Rows};
+use anneal_store::{
+    cluster_id::id_at_creation,
+    replica::{Replica, Rows},
+};
 
 use super::{RecordedDrift, StoredInstance, StoredStack, cache::CachedModules};
 use crate::submit::{
@@ -23,6 +26,8 @@ struct ListedInstance {
     instance: StoredInstance,
     definition: Digest,
     fragment: Option<Digest>,
+    /// The effect number of a create whose result was lost.
+    lost_create: Option<u64>,
 }
 
 /// Reads the stack one page at a time. Each page is a consistent snapshot.
@@ -39,19 +44,21 @@ pub(super) fn read(
         revision: current.revision.0,
         is_deleting: current.deleting,
         is_converged: replica.is_converged(current.id),
+        is_applying: current.settled_revision < current.revision && !current.deleting,
         is_partial: omitted.is_some(),
         head: head.template,
         parameters: stored_parameters(replica, current)?,
         outputs: outputs.collect(),
         ..StoredStack::default()
     };
+    let cluster_id = &replica.addressee().cluster_id;
     let mut after = None;
     loop {
         let (last, instances) = replica.read_then(
-            |state| list_page(state, current, omitted, after.as_ref(), &mut stack.declared),
+            |state| list_page(state, current, omitted, after.as_ref(), &mut stack),
             |page, rows| {
                 let (last, listed) = page?;
-                let instances = listed.into_iter().map(|it| complete(it, rows));
+                let instances = listed.into_iter().map(|it| complete(it, rows, cluster_id));
                 Ok::<_, SubmitError>((last, instances.collect::<Result<Vec<_>, _>>()?))
             },
         )?;
@@ -64,14 +71,14 @@ pub(super) fn read(
 }
 
 /// Reads a page of resources, starting after the name `after`. Returns the cursor for the next
-/// page, and the resources' instances. Also collects in `declared` the names of the resources that
-/// are in the current configuration.
+/// page, and the resources' instances. Also adds the resources' names to `stack.declared` and
+/// `stack.importing`.
 fn list_page(
     state: &StateMachine,
     current: &CurrentStack,
     omitted: Option<&CachedModules>,
     after: Option<&Text>,
-    declared: &mut BTreeSet<String>,
+    stack: &mut StoredStack,
 ) -> Result<(Option<Text>, Vec<ListedInstance>), SubmitError> {
     let revision = state.stack(current.id).map(|stack| stack.row.revision);
     if revision != Some(current.revision) || state.has_pending_changes(current.id) {
@@ -91,7 +98,10 @@ fn list_page(
             continue;
         }
         if resource.desired.is_some_and(|it| it.definition.is_some()) {
-            declared.insert(resource.name.to_string());
+            stack.declared.insert(resource.name.to_string());
+        }
+        if resource.import.is_some() {
+            stack.importing.insert(resource.name.to_string());
         }
         listed.extend(list_instances(state, &resource));
         last = Some(resource.name.clone());
@@ -127,6 +137,9 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
         let is_marked =
             row.drift.is_some_and(ReportedDrift::is_mark) && !row.has_planned_replacement();
         let is_deposed = current.is_none_or(|current| current.id != view.id);
+        // Deletions are assigned in batches, so the engine may not have started a first attempt.
+        let running = row.assignment.as_ref().filter(|it| !it.lost);
+        let may_be_intact = running.is_some_and(|it| it.first_delete);
         let instance = StoredInstance {
             name: resource.name.to_string(),
             id: view.id.0,
@@ -138,13 +151,15 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
             is_tainted: row.tainted
                 || row.consent.failed_create
                 || is_marked
-                || (row.delete_begun && !is_deposed && !row.is_restorable_by_plan()),
+                || (row.delete_begun
+                    && !(is_deposed || may_be_intact || row.is_restorable_by_plan())),
             awaits_deletion: resource.desired.is_none_or(|it| it.definition.is_none())
                 || resource.current.is_none_or(|it| it.id != view.id)
                 || row.delete_begun
                 || row.drift == Some(ReportedDrift::Replaced),
             is_deletion_unknown: row.delete_begun && row.observed == ObservedState::Unknown,
             is_settled: !is_deposed && resource.phase == Some(Phase::Settled),
+            last_change: row.last_change,
             drift: match row.drift {
                 Some(ReportedDrift::Vanished) => Some(RecordedDrift::Vanished),
                 Some(ReportedDrift::Changed | ReportedDrift::Unhealthy) => {
@@ -158,18 +173,27 @@ fn list_instances(state: &StateMachine, resource: &ResourceView<'_>) -> Vec<List
             instance,
             definition: row.definition,
             fragment: resource.desired.map(|desired| desired.fragment),
+            lost_create: (row.effect.as_ref())
+                .filter(|effect| effect.action == Action::Create && running.is_none())
+                .map(|effect| effect.key),
         })
     });
     listed.collect()
 }
 
-fn complete(listed: ListedInstance, rows: &Rows<'_>) -> Result<StoredInstance, SubmitError> {
+fn complete(
+    listed: ListedInstance,
+    rows: &Rows<'_>,
+    cluster_id: &str,
+) -> Result<StoredInstance, SubmitError> {
     let mut instance = listed.instance;
     if let Some(digest) = listed.fragment {
         instance.fragment = read_fragment(&required(rows.blob(digest), digest)?)?.text;
     }
     instance.body = required(rows.definition(listed.definition), listed.definition)?.body;
     let id = InstanceId(instance.id);
+    let key = |effect| format!("{}-{id}-create-{effect}", id_at_creation(cluster_id, id));
+    instance.lost_create = listed.lost_create.map(key);
     let properties = rows.properties(id).map_err(SubmitError::storage)?;
     instance.properties = properties.and_then(|bytes| serde_json::from_slice(&bytes).ok());
     instance.private = rows

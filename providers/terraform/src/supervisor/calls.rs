@@ -133,6 +133,12 @@ pub(crate) fn decode_record(seals: &Seals, key: &str, stored: &[u8]) -> Result<C
     CallRecord::decode(Bytes::from(plain)).map_err(|error| error.to_string())
 }
 
+/// Reads the stored response of a finished call, without contacting a supervisor.
+pub(crate) fn read_record(host_dir: &Path, seals: &Seals, key: &str) -> Option<CallRecord> {
+    let calls = SupervisorDir::new(host_dir, "none").calls();
+    decode_record(seals, key, &fs::read(calls.join(file_name(key))).ok()?).ok()
+}
+
 impl CallStore {
     pub(super) fn open(supervisor: SupervisorDir) -> io::Result<Self> {
         let dir = supervisor.calls();

@@ -154,9 +154,11 @@ fn replace_flag_also_replaces_triggered_dependents() {
 fn reverting_a_failed_change_cancels_its_pending_replacement() {
     let database = thing("database", "place = \"x\"");
     let project = applied(std::slice::from_ref(&database));
-    let network = thing("network", "fault = \"fail_before\"");
-    let moved = thing("database", "place = rehearsal_thing.network.id");
-    project.write("main.tf", &(network + &moved));
+    // The network has another type. A create of the same type would wait for the deletion.
+    let network = "resource \"terraform_data\" \"network\" {\n\
+                   provisioner \"local-exec\" { command = \"false\" }\n}\n";
+    let moved = thing("database", "place = terraform_data.network.id");
+    project.write("main.tf", &(moved + network));
     project.fails(&["apply", "--yes"]);
     project.write("main.tf", &database);
     assert_applies(&project, &[], &[]);
@@ -184,6 +186,33 @@ fn moved_block_keeps_the_object() {
     assert_eq!(project.cloud.object("a")["id"], id);
     project.destroy();
     assert_eq!(project.cloud.take_changes(), ["delete a"]);
+}
+
+#[test]
+fn targeted_destroy_deletes_an_object_whose_address_changes() {
+    let moved = "moved {\n from = rehearsal_thing.old\n to = rehearsal_thing.a\n}\n";
+    for (label, source) in [
+        ("a", thing("a", "count = 1")),
+        ("old", thing("a", "") + moved),
+    ] {
+        let project = applied(&[thing(label, ""), thing("kept", "")]);
+        project.write("main.tf", &(source + &thing("kept", "")));
+        project.ok(&["destroy", "--yes", "-target=rehearsal_thing.a"]);
+        assert_eq!(project.cloud.names(), ["kept"]);
+    }
+}
+
+#[test]
+fn saved_first_plan_is_stale_after_its_stack_was_abandoned() {
+    let project = Project::new(&thing("a", "")).with_provider();
+    for _ in 0..2 {
+        project.ok(&["plan", "-out=../saved"]);
+        project.ok(&["apply", "--yes", "../saved"]);
+        project.ok(&["stack", "abandon", ROOT, "--wait"]);
+        let error = project.fails(&["apply", "--yes", "../saved"]);
+        assert!(error.contains("deleted or abandoned"), "{error}");
+        assert_eq!(project.cloud.take_changes(), ["create a"]);
+    }
 }
 
 #[test]
@@ -274,7 +303,7 @@ fn local_apply_does_not_continue_the_work_of_another_stack() {
 
 /// Starts an apply of `a` and its dependent `b`, and returns once the provider has created `a`. The
 /// provider withholds its response until the file `../hang` is removed.
-fn start_hanging_apply() -> (Project, Child) {
+pub(crate) fn start_hanging_apply() -> (Project, Child) {
     let project = Project::new("").with_provider().served();
     project.write("../hang", "");
     let fault = format!(
@@ -304,7 +333,7 @@ pub(crate) fn spawn_apply(project: &Project) -> Child {
         .unwrap()
 }
 
-fn release(project: &Project) {
+pub(crate) fn release(project: &Project) {
     std::fs::remove_file(project.path("../hang")).unwrap();
 }
 

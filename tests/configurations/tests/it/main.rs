@@ -17,3 +17,4 @@ mod provisioners;
 mod remote_state;
 mod templates;
 mod transient;
+mod unfinished;

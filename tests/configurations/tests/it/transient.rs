@@ -269,6 +269,53 @@ fn lost_variable_stops_a_repair_until_the_next_apply() {
 }
 
 #[test]
+fn lost_ephemeral_resource_stops_the_apply_until_the_next_apply() {
+    let mut project = with_password("").served();
+    let source = format!(
+        r#"
+        ephemeral "rehearsal_token" "shared" {{ name = "shared" }}
+        resource "rehearsal_thing" "a" {{
+          name     = "a"
+          password = ephemeral.rehearsal_token.shared.value
+          provisioner "local-exec" {{
+            command = "timeout 60 sh -c 'until test -e {}; do sleep 0.1; done'"
+          }}
+        }}
+        resource "rehearsal_thing" "b" {{
+          name     = "b"
+          refs     = [rehearsal_thing.a.id]
+          password = ephemeral.rehearsal_token.shared.value
+        }}"#,
+        project.path("../go").display()
+    );
+    project.write("main.tf", &source);
+    let mut apply = crate::lifecycle::spawn_apply(&project);
+    let shows = |project: &Project, name: &str, text: &str| {
+        anneal_test_support::eventually(text, anneal_test_support::TEST_TIMEOUT, || {
+            let shown = project.anneal().run(&["resource", "show", ROOT, name]).out;
+            shown.contains(text).then_some(()).ok_or(shown)
+        });
+    };
+    anneal_test_support::eventually("a exists", anneal_test_support::TEST_TIMEOUT, || {
+        let names = project.cloud.names();
+        (names == ["a"]).then_some(()).ok_or(format!("{names:?}"))
+    });
+    project.ok(&["stack", "pause", ROOT]);
+    apply.kill().unwrap();
+    apply.wait().unwrap();
+    project.write("../go", "");
+    shows(&project, "rehearsal_thing.a", "password_length");
+    let member = project.member.as_mut().unwrap();
+    member.restart();
+    member.wait_until_serving();
+    project.anneal().run(&["stack", "resume", ROOT]);
+    shows(&project, "rehearsal_thing.b", "is no longer in memory");
+    assert_eq!(project.cloud.names(), ["a"]);
+    project.apply();
+    assert_eq!(project.cloud.names(), ["a", "b"]);
+}
+
+#[test]
 fn provisioner_combines_self_with_ephemeral_values() {
     let project = with_password(
         r#"

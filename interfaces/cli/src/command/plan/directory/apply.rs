@@ -8,7 +8,7 @@ use std::path::Path;
 use anneal_client::{ConfigurationPlan, ConfigurationRequest, Error, Goal, RequestId, StackName};
 
 use super::change::{Change, has_setting};
-use super::print;
+use super::{print, running};
 use crate::cli::OutputFormat;
 use crate::command::configuration::{self, PlanFlags};
 use crate::command::plan::apply::{Execution, check_cluster, check_stack};
@@ -150,6 +150,13 @@ fn staleness(error: &Error, stack: &StackName) -> Option<Failure> {
     if matches!(error, Error::BaseMoved(_) | Error::AlreadyExists(_)) {
         return Some(stale_plan(stack));
     }
+    if let Some(message) = running::conflict(error) {
+        let hint = "nothing was changed; create and review a new plan afterwards";
+        return Some(Failure::with_hint(
+            format!("the plan is stale: {message}"),
+            hint,
+        ));
+    }
     let refusal = error.refusal().filter(|it| it.reason == "plan_stale")?;
     let hint = "nothing was changed; create and review a new plan";
     Some(Failure::with_hint(refusal.message.clone(), hint))
@@ -237,9 +244,7 @@ impl<'a> Applier<'a> {
                 ));
             }
             output::note("\nPlanning the deferred blocks.\n");
-            let plan = self.session.client.plan_configuration(&request);
-            let plan = self.session.unless_interrupted(plan).await?;
-            let plan = plan.map_err(print::rejection)?;
+            let plan = running::plan(self.session, &request).await?;
             self.review_deferred(&request, &plan).await?;
             if let Submitted::Stale(_) = self.submit(&request, &plan).await? {
                 return Err(incomplete(

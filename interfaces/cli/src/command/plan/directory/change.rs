@@ -7,7 +7,7 @@ use anneal_client::{ConfigurationPlan, ConfigurationRequest, Text, v1};
 use anneal_tfconfig::identity::{Identity, SOURCE_TAG};
 use anneal_tfconfig::run::{RequestOptions, StorableVariables};
 
-use super::{absolute, print};
+use super::{absolute, running};
 use crate::cli::OutputChoice;
 use crate::command::change::Imports;
 use crate::command::configuration::{self, PlanFlags};
@@ -147,9 +147,7 @@ impl Change {
 
     /// Requests the plan, and prints any errors.
     pub(super) async fn plan(&self, session: &Session) -> Outcome<ConfigurationPlan> {
-        let plan = session.client.plan_configuration(&self.request);
-        let plan = session.unless_interrupted(plan).await?;
-        plan.map_err(print::rejection)
+        running::plan(session, &self.request).await
     }
 }
 

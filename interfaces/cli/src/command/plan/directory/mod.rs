@@ -3,6 +3,7 @@
 mod apply;
 mod change;
 mod print;
+mod running;
 
 use std::path::{self, Path, PathBuf};
 

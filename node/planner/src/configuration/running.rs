@@ -1,0 +1,106 @@
+//! Rejects a plan whose actions depend on the outcome of an earlier apply's running action.
+//!
+//! A plan compares the configuration with the stored objects. If an action is about to give an
+//! object other values, or to delete an object that the plan keeps, the plan would not list what its
+//! apply needs to do. The client waits for the action, and plans again.
+
+use std::collections::{BTreeMap, HashMap, HashSet};
+
+use anneal_statemachine::{
+    StateMachine,
+    command::Difference,
+    digest::Digest,
+    id::{InstanceId, StackId},
+    outcome::Rejection,
+    row::Action,
+};
+use anneal_store::replica::Replica;
+
+use super::{ConfigurationPlan, InstanceAction, PlannedInstance, StoredInstance, StoredStack};
+use crate::submit::PAGE;
+
+/// Checks the resources that `plan` redefines or acts on against the replica's latest state, which
+/// may be newer than `stack`.
+pub(super) fn check(
+    replica: &Replica,
+    stack: &StoredStack,
+    plan: &ConfigurationPlan,
+    difference: &Difference,
+) -> Result<(), Rejection> {
+    if stack.is_converged {
+        return Ok(());
+    }
+    let mut changes = BTreeMap::<&str, Change<'_>>::new();
+    for set in &difference.set {
+        changes.entry(&set.name).or_default().digest = set.definition.as_ref().map(|it| it.digest);
+    }
+    let is_kept = |it: &&PlannedInstance| it.action != InstanceAction::Delete;
+    for planned in plan.instances.iter().filter(is_kept) {
+        changes.entry(&planned.name).or_default().planned = Some(planned);
+    }
+    changes.retain(|name, _| !plan.retained.contains(*name));
+    let check = Check {
+        stack: StackId(stack.id),
+        stored: stack.instances.iter().map(|it| (it.id, it)).collect(),
+        planned: plan.instances.iter().filter_map(|it| it.instance).collect(),
+    };
+    for page in Vec::from_iter(changes).chunks(PAGE) {
+        let busy = replica.read(|state| {
+            let mut page = page.iter();
+            page.find(|(name, change)| check.conflicts(state, name, change) == Some(true))
+        });
+        if let Some((name, _)) = busy {
+            let name = (*name).into();
+            return Err(Rejection::ActionInFlight { name });
+        }
+    }
+    Ok(())
+}
+
+#[derive(Default)]
+struct Change<'a> {
+    /// The digest of the resource's definition, if the plan sets a definition.
+    digest: Option<Digest>,
+    planned: Option<&'a PlannedInstance>,
+}
+
+struct Check<'a> {
+    stack: StackId,
+    stored: HashMap<u64, &'a StoredInstance>,
+    /// The instances that the plan changes.
+    planned: HashSet<u64>,
+}
+
+impl Check<'_> {
+    /// Returns `None` if the resource has no instance.
+    fn conflicts(&self, state: &StateMachine, name: &str, change: &Change<'_>) -> Option<bool> {
+        let instance = match change.planned.and_then(|it| it.instance) {
+            Some(id) => state.instance(InstanceId(id))?,
+            None => {
+                let resource = state.resource_named(self.stack, name)?;
+                state.resource(resource)?.current?
+            }
+        };
+        let (row, stored) = (instance.row, self.stored.get(&instance.id.0));
+        let unchanged = || state.declared(self.stack, name)?.definition;
+        let digest = change.digest.or_else(unchanged);
+        let Some(running) = row.assignment.as_ref().filter(|it| !it.lost) else {
+            // An action may have both started and finished during planning.
+            let is_newer = stored.is_none_or(|it| it.last_change != row.last_change);
+            return Some(is_newer && row.may_exist() && Some(row.definition) != digest);
+        };
+        // A dependency that has a running action is checked by itself.
+        let will_change =
+            |id: &InstanceId| self.planned.contains(&id.0) && state.assignment(*id).is_none();
+        let is_replaced =
+            |planned: &PlannedInstance| matches!(planned.action, InstanceAction::Replace { .. });
+        Some(match running.action {
+            Action::Delete => running.first_delete && stored.is_some_and(|it| !it.is_deposed),
+            Action::Create | Action::Update | Action::Probe => {
+                Some(running.definition) != digest
+                    || change.planned.is_some_and(is_replaced)
+                    || row.requires.iter().any(will_change)
+            }
+        })
+    }
+}

@@ -1,0 +1,170 @@
+//! Tests how a new plan treats the pending, failed and running actions of an earlier apply.
+
+use std::io::{BufRead as _, BufReader};
+use std::process::{Child, Stdio};
+
+use anneal_test_configurations::{Project, ROOT};
+use anneal_test_support::{TEST_TIMEOUT, eventually};
+
+use crate::lifecycle::{applied, assert_applies, release, spawn_apply, start_hanging_apply, thing};
+use crate::order::{clear_fault, fault};
+
+/// Creates a project with local state, so that nothing runs between commands. Applies `initial`,
+/// and then fails to apply `failing`. Both get the arguments that make `operation` fail.
+fn after_failed_apply(
+    operation: &str,
+    initial: impl Fn(&str) -> String,
+    failing: impl Fn(&str) -> String,
+) -> Project {
+    let project = Project::new("").with_provider();
+    let arguments = fault(&project, operation);
+    clear_fault(&project);
+    project.write("main.tf", &initial(&arguments));
+    project.apply();
+    fault(&project, operation);
+    project.write("main.tf", &failing(&arguments));
+    project.fails(&["apply", "--yes"]);
+    clear_fault(&project);
+    project.cloud.take_changes();
+    project
+}
+
+#[track_caller]
+fn assert_target_applies_alone(project: &Project) {
+    project.write("target.tf", &thing("target", ""));
+    project.ok(&["apply", "--yes", "-target=rehearsal_thing.target"]);
+    assert_eq!(project.cloud.take_changes(), ["create target"]);
+}
+
+#[test]
+fn target_leaves_a_failed_create_and_its_dependents_to_the_next_plan() {
+    let project = after_failed_apply(
+        "create",
+        |_| thing("b", ""),
+        |fault| {
+            let output = "output \"id\" { value = rehearsal_thing.a.id }\n";
+            thing("a", fault) + &thing("b", "refs = [rehearsal_thing.a.id]") + output
+        },
+    );
+    assert_target_applies_alone(&project);
+    assert_applies(&project, &[], &["create a", "update b"]);
+}
+
+#[test]
+fn target_leaves_a_failed_update_and_a_waiting_replacement_to_the_next_plan() {
+    let blocks = |fault: &str, value: u8| {
+        let user =
+            format!("resource \"terraform_data\" \"b\" {{\n triggers_replace = {value}\n}}\n");
+        let first = thing("a", &format!("value = {value}\n{fault}"));
+        let last = user.replace("{\n", "{\n input = rehearsal_thing.a.id\n");
+        first + if value == 1 { &user } else { &last }
+    };
+    let project = after_failed_apply("update", |it| blocks(it, 1), |it| blocks(it, 2));
+    assert_target_applies_alone(&project);
+    let actions = [
+        "rehearsal_thing.a: update",
+        "terraform_data.b: delete,create",
+    ];
+    assert_eq!(project.actions(&[]), actions);
+    assert_applies(&project, &[], &["update a"]);
+}
+
+#[test]
+fn target_leaves_a_failed_create_before_destroy_replacement_to_the_next_plan() {
+    let blocks = |fault: &str, place: &str| {
+        let lifecycle = "lifecycle { create_before_destroy = true }";
+        thing("a", &format!("place = \"{place}\"\n{fault}\n{lifecycle}"))
+    };
+    let project = after_failed_apply("create", |it| blocks(it, "x"), |it| blocks(it, "y"));
+    assert_target_applies_alone(&project);
+    assert_applies(&project, &[], &["create a", "delete a"]);
+}
+
+#[test]
+fn target_leaves_a_half_finished_replacement_and_its_dependents_to_the_next_plan() {
+    let blocks = |fault: &str, place: &str| {
+        thing("a", &format!("place = \"{place}\"\n{fault}"))
+            + &thing("b", "refs = [rehearsal_thing.a.id]")
+    };
+    let project = after_failed_apply("create", |it| blocks(it, "x"), |it| blocks(it, "y"));
+    assert_target_applies_alone(&project);
+    assert_applies(&project, &[], &["create a", "update b"]);
+}
+
+/// Starts a command, and returns once the command reports that it waits for a running action.
+fn spawn_waiting(project: &Project, args: &[&str]) -> Child {
+    let mut command = project.anneal().command(args);
+    let command = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let mut child = command.stdin(Stdio::null()).spawn().unwrap();
+    let mut lines = BufReader::new(child.stderr.as_mut().unwrap()).lines();
+    assert!(lines.any(|line| line.unwrap().contains("waits for an earlier apply")));
+    child
+}
+
+#[test]
+fn apply_waits_for_a_running_create_with_other_values() {
+    let (project, mut first) = start_hanging_apply();
+    project.edit("name = \"a\"", "name = \"a\"\nplace = \"y\"");
+    let second = spawn_waiting(&project, &["apply", "--yes"]);
+    release(&project);
+    let output = second.wait_with_output().unwrap();
+    assert!(output.status.success(), "{output:?}");
+    first.wait().unwrap();
+    assert_eq!(project.cloud.names(), ["a", "b"]);
+    assert_eq!(project.cloud.object("a")["place"], "y");
+    project.assert_no_changes();
+}
+
+#[test]
+fn plan_uses_the_object_of_a_create_that_outlived_the_command() {
+    let project = Project::new("").with_provider();
+    project.write("../hang", "");
+    let hang = project.path("../hang");
+    let body = format!("place = \"x\"\nfault = \"hang@create\"\nwhile_file = {hang:?}");
+    project.write("main.tf", &thing("a", &body));
+    let mut apply = spawn_apply(&project);
+    eventually("a is created", TEST_TIMEOUT, || {
+        let names = project.cloud.names();
+        (names == ["a"]).then_some(()).ok_or(format!("{names:?}"))
+    });
+    apply.kill().unwrap();
+    apply.wait().unwrap();
+    release(&project);
+    project.edit("\"x\"", "\"y\"");
+    eventually("the plan replaces a", TEST_TIMEOUT, || {
+        let actions = project.actions(&[]);
+        let is_replaced = actions == ["rehearsal_thing.a: delete,create"];
+        is_replaced.then_some(()).ok_or(format!("{actions:?}"))
+    });
+    assert_applies(&project, &[], &["create a", "delete a", "create a"]);
+}
+
+#[test]
+fn plan_does_not_replace_the_untouched_objects_of_a_paused_destroy() {
+    let project = applied(&[]);
+    let hang = project.path("../hang");
+    let web = format!(
+        "refs = [rehearsal_thing.database.id]\nfault = \"hang@delete\"\nwhile_file = {hang:?}"
+    );
+    project.write("main.tf", &(thing("database", "") + &thing("web", &web)));
+    project.apply();
+    project.write("../hang", "");
+    let mut destroy = project.anneal().command(&["destroy", "--yes"]);
+    let mut destroy = destroy.stdout(Stdio::null()).spawn().unwrap();
+    eventually("web is deleted", TEST_TIMEOUT, || {
+        let names = project.cloud.names();
+        (names == ["database"])
+            .then_some(())
+            .ok_or(format!("{names:?}"))
+    });
+    project.ok(&["stack", "pause", ROOT]);
+    let plan = spawn_waiting(&project, &["plan"]);
+    release(&project);
+    let text = String::from_utf8(plan.wait_with_output().unwrap().stdout).unwrap();
+    assert!(
+        text.contains("1 to add, 0 to change, 0 to destroy"),
+        "{text}"
+    );
+    destroy.kill().unwrap();
+    destroy.wait().unwrap();
+}
