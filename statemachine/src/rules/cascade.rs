@@ -54,8 +54,8 @@ fn is_idle_or_deleting(row: &InstanceRow) -> bool {
     row.is_present() || action == Some(Action::Delete)
 }
 
-/// Returns whether the instance's object is retained or externally managed, and therefore never
-/// deleted.
+/// Returns whether the instance's object is retained, externally managed or missing, and therefore
+/// never deleted.
 pub(crate) fn is_never_deleted(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
     let policy = state.resource(row.resource).policy();

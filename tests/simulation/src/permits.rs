@@ -299,7 +299,8 @@ impl InstanceCheck<'_> {
             .current
             .get(&old.resource)
             .map(|id| after.instances[id]);
-        if old.consent.is_missing && successor.is_some_and(|row| row.seen_present) {
+        let is_missing = old.consent.is_missing || self.ledger.is_confirmed_missing(self.id);
+        if is_missing && successor.is_some_and(|row| row.seen_present) {
             self.coverage
                 .record("a successor replaces a missing object");
             return Ok(());

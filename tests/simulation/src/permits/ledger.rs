@@ -45,6 +45,8 @@ pub(super) struct Ledger {
     submitted: BTreeSet<Text>,
     /// Resources that drift, a rollback or a request for a single object affects.
     repaired: BTreeSet<Text>,
+    /// Resources that the last plan lists, and whose change has not begun.
+    planned: BTreeSet<Text>,
     /// Resources whose pending change has a cause other than a submission.
     disturbed: BTreeSet<Text>,
     /// The log index at which each instance's create was last assigned.
@@ -340,6 +342,7 @@ impl Ledger {
             .extend(names(self.stack, entry.before).chain(self.declared.keys().cloned()));
         for item in plan {
             self.permit(&item.name, item.actions, index);
+            self.planned.insert(item.name.clone());
             match item.directive {
                 Some((id, Directive::Forget)) => drop(self.forgotten.insert(id)),
                 Some((id, Directive::Recreate)) => {
@@ -491,8 +494,9 @@ impl Ledger {
         self.submitted
             .retain(|name| !is_settled(stack, model, name));
         self.repaired.retain(|name| !is_settled(stack, model, name));
+        self.planned.retain(|name| is_settled(stack, model, name));
         for (name, permits) in &mut self.permits {
-            if is_settled(stack, model, name) {
+            if is_settled(stack, model, name) && !self.planned.contains(name) {
                 permits.actions = DELETE.when(permits.actions.intersects(DELETE));
             }
         }

@@ -69,11 +69,12 @@ impl ReferenceModel<'_> {
             && !self.is_up_to_date(instance)
     }
 
-    /// Returns whether the object is never deleted, because it is retained or external.
+    /// Returns whether the object is never deleted, because it is retained, external or missing.
     pub(super) fn is_never_deleted(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let is_retained = self.policy(row.resource).deletion == DeletionPolicy::Retain;
-        (is_retained && !row.tainted) || row.traits.is_reference()
+        let is_set_aside = row.role != Role::Current && row.consent.is_missing;
+        (is_retained && !row.tainted) || row.traits.is_reference() || is_set_aside
     }
 
     fn requires_replacement(&self, instance: InstanceId) -> bool {
