@@ -125,6 +125,7 @@ impl ApplyContext<'_> {
             ));
         }
         self.set_role(deposed, Role::Current);
+        self.limit_rollback_grant(id);
         self.record_output_change(deposed);
         self.clear_delete_first(id);
         self.enqueue(id);

@@ -138,6 +138,30 @@ impl ApplyContext<'_> {
         self.set_grant(id, Some(grant));
     }
 
+    /// Limits a rollback's grant to the resource's current instance, after that instance has been
+    /// exchanged or turned out to be an import.
+    pub(crate) fn limit_rollback_grant(&mut self, id: ResourceId) {
+        let grant = live_grant(self.state, id);
+        if let Some(grant) = grant.filter(|grant| grant.source() == GrantSource::Rollback) {
+            let revoked = (ActionSet::REPLACE | ActionSet::DELETE) - undoable(self.state, id);
+            self.set_grant(id, Some(grant.with_actions(grant.actions() - revoked)));
+        }
+    }
+
+    /// Records whether the object of a current instance may be older than the instance.
+    pub(crate) fn set_imported(&mut self, id: InstanceId, is_imported: bool) {
+        let row = &self.state.instance(id).row;
+        if self.state.has(Feature::Permits) && row.consent.is_imported != is_imported {
+            let owner = row.resource;
+            self.edit_metadata(id, |row| {
+                row.consent
+                    .extras
+                    .edit(|extras| extras.is_imported = is_imported);
+            });
+            self.limit_rollback_grant(owner);
+        }
+    }
+
     /// Grants the in-place repair of drift, or the reading of new external data.
     pub(crate) fn record_drift(&mut self, id: ResourceId) {
         if !self.state.has(Feature::Permits) {

@@ -118,6 +118,7 @@ impl ApplyContext<'_> {
             ));
         }
         self.set_role(id, Role::Current);
+        self.limit_rollback_grant(owner);
         self.edit(id, |row| {
             row.drift = Some(ReportedDrift::Vanished);
             row.fingerprint = None;

@@ -39,6 +39,7 @@ impl ApplyContext<'_> {
         } else if allows(self.state, from, ActionSet::REPLACE_IF_EDITED) {
             self.record_drift(to);
         }
+        self.limit_rollback_grant(to);
         self.touch_resource(from);
         self.touch_resource(to);
         let previous_name = self.state.resource(from).row.name.clone();

@@ -52,6 +52,8 @@ impl ApplyContext<'_> {
             let bound = self.state.resource(id).traits().host_bound;
             let host = self.state.engines[&item.engine.member].row.host.clone();
             self.set_host(instance, bound.then_some(host));
+            // A rollback may remove the resource, and with it the import, before the call ends.
+            self.set_imported(instance, self.is_importing_by_id(instance));
         }
         let after = dependency_instances(self.state, id);
         let mut both: Vec<InstanceId> = before.iter().chain(after.iter()).copied().collect();

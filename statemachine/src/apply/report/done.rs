@@ -256,8 +256,8 @@ impl ApplyContext<'_> {
         if done.physical_id.is_some() {
             self.replace_physical_id(id, done.physical_id);
         }
-        let is_imported = self.is_importing(id) && self.state.has(Feature::Permits);
         if self.is_importing(id) {
+            self.set_imported(id, true);
             let owner = self.state.instance(id).row.resource;
             self.end_import(owner);
         }
@@ -270,10 +270,7 @@ impl ApplyContext<'_> {
             row.observed = ObservedState::Present { healthy };
             row.seen_present = true;
             row.on_hold = false;
-            row.consent.extras.edit(|extras| {
-                extras.is_imported |= is_imported;
-                extras.is_missing = false;
-            });
+            row.consent.extras.edit(|extras| extras.is_missing = false);
         });
     }
 
