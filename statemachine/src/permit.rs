@@ -222,8 +222,9 @@ pub(crate) fn is_shielded(state: &State, id: InstanceId) -> bool {
             || (is_protected(state, row.resource) && has_data()))
 }
 
-fn is_failed_create(row: &InstanceRow) -> bool {
-    row.tainted || row.consent.failed_create
+/// Returns whether the instance's object is provably the leftover of a failed create.
+pub(crate) fn is_failed_create(row: &InstanceRow) -> bool {
+    (row.tainted || row.consent.failed_create) && !row.consent.is_imported
 }
 
 /// Returns whether the object of a current instance may be destroyed by one of `actions`.

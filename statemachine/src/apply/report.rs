@@ -15,7 +15,9 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{Outcome, ReportOutcome};
-use crate::permit::{Evidence, Permit, is_protected, may_modify, must_keep_missing};
+use crate::permit::{
+    Evidence, Permit, is_failed_create, is_protected, may_modify, must_keep_missing,
+};
 use crate::row::{Action, AssignmentRow, Hold, ObservedState};
 use crate::rules::cascade::first_irreplaceable;
 use crate::rules::chain::withdraws_follower;
@@ -273,8 +275,7 @@ impl ApplyContext<'_> {
         } else if let Some(permit) = Permit::to_replace(self.state, id) {
             self.replace(permit, Message::external(because), may_share_name);
             self.start_cascade(id, cascade);
-        } else if self.state.instance(id).row.consent.failed_create
-            && self.state.has(Feature::Permits)
+        } else if is_failed_create(&self.state.instance(id).row) && self.state.has(Feature::Permits)
         {
             // The create produced an unhealthy object, and has used up its permit.
             let failure = FailedAttempt::new(ErrorClass::Final, Message::Unhealthy);

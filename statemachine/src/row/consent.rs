@@ -147,7 +147,8 @@ pub struct ConsentExtras {
     pub deletion_admitted: bool,
     /// Set if the create reported an unhealthy object, and the object has never been healthy.
     pub failed_create: bool,
-    /// Set if the object was imported. A rollback never destroys such an object.
+    /// Set if the object may be older than its instance: it was imported, or has the id of an
+    /// object that was reported missing. Neither a rollback nor a cleanup destroys such an object.
     pub is_imported: bool,
     /// Set from the first attempt to recreate an object that was reported missing, until the object
     /// is found again.

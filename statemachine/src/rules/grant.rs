@@ -16,7 +16,7 @@ use crate::permit::inherit::{
     after_automatic_change, after_drift, after_submission, effective_grant, is_pending_repair,
     undoable,
 };
-use crate::permit::{allows, includes_successor, live_grant, needs_grant};
+use crate::permit::{allows, includes_successor, is_failed_create, live_grant, needs_grant};
 use crate::row::{ActionSet, Cause, Grant, GrantSource, Origin};
 use crate::rules::cascade::cascade_source;
 use crate::rules::hold::hold_reason;
@@ -316,7 +316,7 @@ impl ApplyContext<'_> {
             return;
         }
         let current = resource.current.map(|id| &self.state.instance(id).row);
-        let is_leftover = current.is_some_and(|row| row.tainted || row.consent.failed_create);
+        let is_leftover = current.is_some_and(is_failed_create);
         let has_object = current.is_some_and(|row| row.seen_present && !row.consent.is_missing);
         let is_missing = |old| self.state.instance(old).row.consent.is_missing;
         let may_clean_up = is_leftover

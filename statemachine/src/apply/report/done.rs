@@ -164,24 +164,15 @@ impl ApplyContext<'_> {
             &self.state.instance(holder).row,
         );
         if held.consent.is_missing && held.resource == row.resource && row.is_current() {
-            // The new object has the id of the object that seemed to be missing. After a failed
-            // create, this may be the original, which must not be cleaned up.
-            if !row.tainted {
-                self.forget(Permit::to_forget(
-                    self.state,
-                    holder,
-                    Evidence::TrackedElsewhere,
-                ));
-                return false;
-            }
-            self.replace_physical_id(id, None);
+            // The new object has the id of the object that seemed to be missing. It may be the
+            // original, so it must not be cleaned up as the leftover of a failed create.
+            self.set_imported(id, true);
             self.forget(Permit::to_forget(
                 self.state,
-                id,
+                holder,
                 Evidence::TrackedElsewhere,
             ));
-            self.reinstate(holder);
-            return true;
+            return false;
         }
         if self.state.instance(id).row.traits.id_is_name && !self.is_importing(id) {
             return self.handle_name_conflict(id, token, holder);
