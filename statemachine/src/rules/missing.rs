@@ -85,7 +85,9 @@ impl ApplyContext<'_> {
             Some(successor) if successor.seen_present && !successor.tainted => {
                 self.forget_missing(missing);
             }
-            Some(successor) if !successor.is_absent() => return false,
+            Some(successor) if !successor.is_absent() || resource.row.import.is_some() => {
+                return false;
+            }
             None if resource.definition().is_some()
                 && Permit::to_create(self.state, id).is_some() =>
             {
