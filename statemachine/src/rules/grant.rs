@@ -366,10 +366,9 @@ impl ApplyContext<'_> {
         match reason {
             HoldReason::Deletion => self.grant(owner, ActionSet::DELETE | ActionSet::UPDATE),
             HoldReason::Replacement { .. } | HoldReason::Cascade(_) => {
-                self.grant(
-                    owner,
-                    ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE,
-                );
+                let is_removed = self.state.resource(owner).definition().is_none();
+                let actions = ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE;
+                self.grant(owner, actions | ActionSet::DELETE.when(is_removed));
             }
             HoldReason::Creation => self.grant(owner, ActionSet::CREATE | ActionSet::UPDATE),
             HoldReason::Update { .. } => self.grant(owner, ActionSet::UPDATE),
