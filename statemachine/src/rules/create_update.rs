@@ -38,13 +38,13 @@ pub(crate) fn apply_readiness(
     if is_type_change_restricted(state, id) {
         return Readiness::Blocked(failed_without_retry(1));
     }
-    if let Some(retry_state) = resource.retry_state.as_deref().filter(|it| it.is_final()) {
-        return Readiness::Blocked(failed_without_retry(retry_state.attempts));
-    }
     let held = resource.current.filter(|current| state.wanted(*current));
     let held = held.and_then(|current| hold_reason(state, current));
     if let Some(reason) = held.filter(HoldReason::is_blocking) {
         return Readiness::Blocked(WaitReason::Held(reason));
+    }
+    if let Some(retry_state) = resource.retry_state.as_deref().filter(|it| it.is_final()) {
+        return Readiness::Blocked(failed_without_retry(retry_state.attempts));
     }
     if let Err((first, second)) = required_host(state, id) {
         return Readiness::Blocked(WaitReason::HostsDiffer(first, second));
