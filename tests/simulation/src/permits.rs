@@ -146,9 +146,11 @@ impl InstanceCheck<'_> {
     ) -> Result<(), Violation> {
         let (before, after) = (self.entry.before, self.entry.after);
         let holds_data = old.is_some_and(|old| {
-            let is_left = after.resources.contains_key(&new.unwrap_or(old).resource);
             is_stateful(before, old, world)
-                && (!is_left || is_stateful(after, new.unwrap_or(old), world))
+                && match new {
+                    Some(new) => is_stateful(after, new, world),
+                    None => after.policy(old.resource).stateful != Some(false),
+                }
         });
         match (old, new) {
             (Some(old), Some(new)) => self.check_destruction(old, new, holds_data)?,
@@ -231,10 +233,9 @@ impl InstanceCheck<'_> {
                 false => Ok(()),
             };
         }
-        if old.role != Role::Current
-            || old.delete_begun
-            || (new.role == Role::Current && !is_deleted)
-        {
+        // One entry can put a deposed instance back into use and replace it again.
+        let is_replaced = matches!(new.role, Role::Deposed { since, .. } if since == self.index);
+        if old.delete_begun || !(is_replaced || (old.role == Role::Current && is_deleted)) {
             return Ok(());
         }
         let is_shielded = |model: &ReferenceModel, id| {
@@ -257,7 +258,7 @@ impl InstanceCheck<'_> {
                 None => return self.fail("every deletion and replacement has a permit"),
             }
         }
-        if self.is_in_use {
+        if self.is_in_use || new.consent.is_imported {
             self.ledger.permit_successor(name, self.index);
         }
         Ok(())

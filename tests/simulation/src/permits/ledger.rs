@@ -57,6 +57,8 @@ pub(super) struct Ledger {
     forgotten: BTreeSet<InstanceId>,
     /// Instances that a rollback must spare: imports, and those from before the user's last change.
     spared: BTreeSet<InstanceId>,
+    /// Instances that a rollback may destroy.
+    undoable: BTreeSet<InstanceId>,
     is_undoing: bool,
     is_abandoned: bool,
 }
@@ -125,10 +127,10 @@ impl Ledger {
             Some("a permit destroys a stateful object")
         } else if !is_in_use && either(&|model| !model.is_configuration(resource)) {
             Some("the leftover of a failed create is deleted")
+        } else if self.undoable.contains(&id) {
+            Some("a rollback destroys a new object")
         } else if !self.repaired.contains(name) {
             None
-        } else if self.is_undoing && !self.spared.contains(&id) {
-            Some("a rollback destroys a new object")
         } else {
             either(&|model| model.allows_destructive_repair(resource))
                 .then_some("an opt-in destroys a stateful object")
@@ -220,6 +222,18 @@ impl Ledger {
         self.submit(&reached - &self.submitted, entry.after, index);
         add_dependents(&mut self.repaired, self.stack, entry.after);
         add_dependents(&mut self.disturbed, self.stack, entry.after);
+        for model in [entry.before, entry.after]
+            .into_iter()
+            .filter(|_| self.is_undoing)
+        {
+            let is_affected = |id: &InstanceId| {
+                self.repaired
+                    .contains(&model.resources[&model.instances[id].resource].name)
+            };
+            let affected = model.instances_of_stack(self.stack).filter(is_affected);
+            self.undoable
+                .extend(affected.filter(|id| !self.spared.contains(id)));
+        }
     }
 
     /// Permits the work that is pending when the cluster enables permits.
@@ -473,7 +487,8 @@ impl Ledger {
             {
                 self.disturbed.insert(name.clone());
             }
-            if resource.import.is_some() && new.is_some_and(|new| new.seen_present) {
+            if resource.import.is_some() && old.role == Role::Current && old.assignment.is_some() {
+                self.undoable.remove(&id);
                 self.spared.insert(id);
             }
             if let Some(new) = new.filter(|new| new.resource != old.resource)

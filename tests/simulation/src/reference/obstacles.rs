@@ -59,11 +59,11 @@ impl ReferenceModel<'_> {
         if unsettled > 0 {
             return Some(Obstacle::UnsettledDependencies(unsettled));
         }
-        if self.has_ended(RetrySubject::Resource(resource)) {
-            return Some(Obstacle::Failed);
-        }
         if current.is_some_and(|current| self.is_held(current)) {
             return Some(Obstacle::Held);
+        }
+        if self.has_ended(RetrySubject::Resource(resource)) {
+            return Some(Obstacle::Failed);
         }
         if self.hosts_differ(resource) {
             return Some(Obstacle::HostsDiffer);

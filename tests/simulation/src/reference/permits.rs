@@ -72,7 +72,7 @@ impl ReferenceModel<'_> {
 
     fn is_failed_create(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
-        row.tainted || row.consent.failed_create
+        (row.tainted || row.consent.failed_create) && !row.consent.is_imported
     }
 
     fn may_destroy(&self, instance: InstanceId, actions: ActionSet) -> bool {
