@@ -127,21 +127,9 @@ impl<K: Key, V> Table<K, V> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::Id;
     use proptest::prelude::*;
     use std::collections::BTreeMap;
-
-    #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-    struct Id(u64);
-
-    impl Key for Id {
-        fn number(self) -> u64 {
-            self.0
-        }
-
-        fn from_number(number: u64) -> Self {
-            Id(number)
-        }
-    }
 
     /// A value large enough that a page holds only a few entries.
     type Wide = [u8; 255];

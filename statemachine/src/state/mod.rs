@@ -5,7 +5,6 @@ pub(crate) mod audit;
 pub(crate) mod blobs;
 mod declared;
 pub(crate) mod displacement;
-mod edges;
 pub(crate) mod engine;
 pub(crate) mod instance;
 #[cfg(test)]
@@ -34,7 +33,7 @@ use bytes::Bytes;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-pub(crate) use anneal_collections::{DenseMap, Table};
+pub(crate) use anneal_collections::{DenseMap, EdgeIndex, Table};
 pub(crate) use blobs::Catalogue;
 pub(crate) use engine::Engine;
 pub(crate) use instance::Instance;
@@ -55,9 +54,9 @@ pub(crate) struct State {
     pub(crate) resources: Table<ResourceId, Resource>,
     pub(crate) instances: Table<InstanceId, Instance>,
     /// Resource dependency edges from the desired definitions.
-    pub(crate) dependents: edges::EdgeIndex<ResourceId>,
+    pub(crate) dependents: EdgeIndex<ResourceId>,
     /// Instance dependency edges.
-    pub(crate) required_by: edges::EdgeIndex<InstanceId>,
+    pub(crate) required_by: EdgeIndex<InstanceId>,
     /// Number of instances in the `Unknown` lifecycle state. Lets `wake_unknown_requirers` skip its
     /// search for such instances when none exist.
     pub(crate) unknown_instances: usize,

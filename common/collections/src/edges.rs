@@ -1,9 +1,9 @@
-//! An index from each resource or instance to its direct dependents.
+//! An index from each id to its direct dependents.
 //!
-//! The rules look up dependents at every step. A single tree of all edges would cost several cache
+//! Dependents are looked up very often. A single tree of all edges would cost several cache
 //! misses per lookup, so each dependency has its own set, which is found by id.
 
-use anneal_collections::{Key, Table};
+use crate::{Key, Table};
 use std::collections::BTreeSet;
 use std::fmt;
 
@@ -12,7 +12,7 @@ use std::fmt;
 const MAX_LIST_LEN: usize = 64;
 
 #[derive(Clone)]
-pub(crate) struct EdgeIndex<K>(Table<K, Dependents<K>>);
+pub struct EdgeIndex<K>(Table<K, Dependents<K>>);
 
 /// A nonempty set of ids.
 #[derive(Clone)]
@@ -30,7 +30,7 @@ impl<K> Default for EdgeIndex<K> {
 }
 
 impl<K: Key + Ord> EdgeIndex<K> {
-    pub(crate) fn insert(&mut self, dependency: K, dependent: K) {
+    pub fn insert(&mut self, dependency: K, dependent: K) {
         let Some(dependents) = self.0.get_mut(&dependency) else {
             self.0.insert(dependency, Dependents::One(dependent));
             return;
@@ -54,7 +54,7 @@ impl<K: Key + Ord> EdgeIndex<K> {
         }
     }
 
-    pub(crate) fn remove(&mut self, dependency: K, dependent: K) {
+    pub fn remove(&mut self, dependency: K, dependent: K) {
         let was_last = match self.0.get_mut(&dependency) {
             None => false,
             Some(Dependents::One(other)) => *other == dependent,
@@ -69,13 +69,13 @@ impl<K: Key + Ord> EdgeIndex<K> {
         }
     }
 
-    pub(crate) fn has_dependents(&self, dependency: K) -> bool {
+    pub fn has_dependents(&self, dependency: K) -> bool {
         self.0.contains_key(&dependency)
     }
 
     /// Iterates over the dependents whose ids are at least `first`, in ascending order.
     #[inline]
-    pub(crate) fn starting_at(&self, dependency: K, first: K) -> impl Iterator<Item = K> {
+    pub fn starting_at(&self, dependency: K, first: K) -> impl Iterator<Item = K> {
         let (list, tree): (&[K], _) = match self.0.get(&dependency) {
             None => (&[], Default::default()),
             Some(Dependents::One(id)) => (std::slice::from_ref(id), Default::default()),
@@ -87,7 +87,7 @@ impl<K: Key + Ord> EdgeIndex<K> {
     }
 
     /// Iterates over all edges as `(dependency, dependent)`, in ascending order.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = (K, K)> {
+    pub fn iter(&self) -> impl Iterator<Item = (K, K)> {
         self.0.keys().flat_map(|dependency| {
             let dependents = self.starting_at(dependency, K::from_number(0));
             dependents.map(move |dependent| (dependency, dependent))
@@ -106,7 +106,7 @@ impl<K: Key + Ord + fmt::Debug> fmt::Debug for EdgeIndex<K> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::id::ResourceId;
+    use crate::Id;
     use proptest::prelude::*;
 
     proptest! {
@@ -117,7 +117,7 @@ mod tests {
             let (mut index, mut expected) = (EdgeIndex::default(), BTreeSet::new());
             let removals = edits.iter().map(|&(_, from, to)| (false, from, to));
             for (inserts, from, to) in edits.iter().copied().chain(removals) {
-                let (from, to) = (ResourceId(from), ResourceId(to));
+                let (from, to) = (Id(from), Id(to));
                 if inserts {
                     index.insert(from, to);
                     expected.insert((from, to));
