@@ -16,7 +16,7 @@ use crate::permit::inherit::{
     after_automatic_change, after_drift, after_submission, effective_grant, is_pending_repair,
     undoable,
 };
-use crate::permit::{allows, includes_successor, live_grant, needs_grant};
+use crate::permit::{allows, includes_successor, is_failed_create, live_grant, needs_grant};
 use crate::row::{ActionSet, Cause, Grant, GrantSource, Origin};
 use crate::rules::cascade::cascade_source;
 use crate::rules::hold::hold_reason;
@@ -136,6 +136,30 @@ impl ApplyContext<'_> {
             }
         };
         self.set_grant(id, Some(grant));
+    }
+
+    /// Limits a rollback's grant to the resource's current instance, after that instance has been
+    /// exchanged or turned out to be an import.
+    pub(crate) fn limit_rollback_grant(&mut self, id: ResourceId) {
+        let grant = live_grant(self.state, id);
+        if let Some(grant) = grant.filter(|grant| grant.source() == GrantSource::Rollback) {
+            let revoked = (ActionSet::REPLACE | ActionSet::DELETE) - undoable(self.state, id);
+            self.set_grant(id, Some(grant.with_actions(grant.actions() - revoked)));
+        }
+    }
+
+    /// Records whether the object of a current instance may be older than the instance.
+    pub(crate) fn set_imported(&mut self, id: InstanceId, is_imported: bool) {
+        let row = &self.state.instance(id).row;
+        if self.state.has(Feature::Permits) && row.consent.is_imported != is_imported {
+            let owner = row.resource;
+            self.edit_metadata(id, |row| {
+                row.consent
+                    .extras
+                    .edit(|extras| extras.is_imported = is_imported);
+            });
+            self.limit_rollback_grant(owner);
+        }
     }
 
     /// Grants the in-place repair of drift, or the reading of new external data.
@@ -292,7 +316,7 @@ impl ApplyContext<'_> {
             return;
         }
         let current = resource.current.map(|id| &self.state.instance(id).row);
-        let is_leftover = current.is_some_and(|row| row.tainted || row.consent.failed_create);
+        let is_leftover = current.is_some_and(is_failed_create);
         let has_object = current.is_some_and(|row| row.seen_present && !row.consent.is_missing);
         let is_missing = |old| self.state.instance(old).row.consent.is_missing;
         let may_clean_up = is_leftover
@@ -342,10 +366,9 @@ impl ApplyContext<'_> {
         match reason {
             HoldReason::Deletion => self.grant(owner, ActionSet::DELETE | ActionSet::UPDATE),
             HoldReason::Replacement { .. } | HoldReason::Cascade(_) => {
-                self.grant(
-                    owner,
-                    ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE,
-                );
+                let is_removed = self.state.resource(owner).definition().is_none();
+                let actions = ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE;
+                self.grant(owner, actions | ActionSet::DELETE.when(is_removed));
             }
             HoldReason::Creation => self.grant(owner, ActionSet::CREATE | ActionSet::UPDATE),
             HoldReason::Update { .. } => self.grant(owner, ActionSet::UPDATE),
