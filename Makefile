@@ -8,6 +8,7 @@ SEEDS ?= 100000
 N ?= 100000
 SIZES ?= 1000,10000,100000
 SEED ?= 1
+AUDIT_SEEDS ?= 1-30
 MINUTES ?= 10
 FUZZ ?= template yaql heat hcl
 FUZZ_SECONDS ?= 120
@@ -46,7 +47,7 @@ COST_release = A release build takes about 15 minutes on two cores.
 DEMO = $(if $(wildcard $(CARGO_TARGET_DIR)/release/anneal),release,demo)
 DEMO_FEATURES = $(if $(filter demo,$(DEMO)),--no-default-features)
 
-.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
+.PHONY: help setup build install test test-python test-sso test-openstack test-heat test-agent test-callers test-heat-move test-heat-updates test-hcl test-hcl-edits test-hcl-round-trip test-hcl-openstack test-hcl-expressions bench-hcl bench-beside-heat debug-binary verify fix demo demo-aws demo-openstack cluster bench bench-compare bench-groups bench-modules bench-drift bench-curves bench-reaction bench-patch bench-restart bench-secure bench-idle bench-profile bench-browser bench-heat bench-flows bench-calls bench-beside bench-beside-graphs bench-openstack openstack-cloud audit chaos-build chaos chaos-long upgrade-test mutants fuzz sim soak storm record-release deb tarball wheel container package-test clean
 
 help: ## List the targets
 	@grep -hE '^[a-z-]+:.*##' $(MAKEFILE_LIST) | sed -E 's/:[^#]*## /\t/' | expand -t 16
@@ -253,6 +254,11 @@ bench-openstack: openstack-cloud setup ## Compare with direct API calls for GROU
 bench-beside-heat: openstack-cloud build $(CALLERS_VENV)/ready ## Compare with the Heat of OS_CLOUD on the OpenStack examples (START_HEAT and STOP_HEAT also count Heat's API calls)
 	@"$(CALLERS_VENV)/bin/python" -B tests/heat/bench.py --anneal "$(CARGO_TARGET_DIR)/release/anneal" --image "$(IMAGE)" --flavor "$(FLAVOR)" \
 		--public-network "$(PUBLIC_NETWORK)" --start-heat "$$START_HEAT" --stop-heat "$$STOP_HEAT"
+
+audit: debug-binary ## Run random histories through the CLI, and check every cloud call against the permits (AUDIT_SEEDS=1-30)
+	@$(BUILD) --locked --all-features -p anneal-test-provider -p anneal-test-features --bin terraform-provider-rehearsal
+	@python3 -B tests/audit --anneal "$(DEBUG_BINARY)" --provider "$(CARGO_TARGET_DIR)/debug/terraform-provider-rehearsal" \
+		--seeds $(AUDIT_SEEDS)
 
 chaos-build: setup
 	@$(BUILD) --release --locked -p anneal --bin anneal --features failpoints

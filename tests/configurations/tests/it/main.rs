@@ -1,5 +1,6 @@
 //! Applies Terraform configurations with the `anneal` binary.
 
+mod audit;
 mod cluster;
 mod commands;
 mod converter;

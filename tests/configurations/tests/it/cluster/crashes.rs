@@ -101,8 +101,8 @@ impl Stalled {
     }
 }
 
-/// Runs a create, a replacement and a destroy, and calls `crash` while each of them is blocked in a
-/// provider call. Asserts that the cloud sees every change exactly once despite the crashes.
+/// Runs a replacement and a destroy, and calls `crash` while the replacement is blocked in a create
+/// and the destroy in a delete. Asserts that the cloud sees every change exactly once.
 fn crash_in_each_phase(crash: impl Fn(&mut Cluster, &mut Stalled, &str)) {
     let mut cluster = Cluster::start(project());
     let run = |cluster: &mut Cluster, verb: &str, change: &str| {
@@ -110,8 +110,8 @@ fn crash_in_each_phase(crash: impl Fn(&mut Cluster, &mut Stalled, &str)) {
         crash(cluster, &mut stalled, verb);
         stalled.finish(cluster)
     };
-    assert_eq!(run(&mut cluster, "apply", "create b"), CREATES);
-    cluster.assert_no_changes();
+    cluster.anneal().ok(&["apply", "--yes"]);
+    assert_eq!(cluster.project.cloud.take_changes(), CREATES);
 
     cluster.project.edit("east", "west");
     let changes = run(&mut cluster, "apply", "create b");

@@ -1,0 +1,229 @@
+"""Chooses the steps and faults of a history."""
+
+from collections.abc import Callable, Iterator
+from dataclasses import replace
+from random import Random
+
+from cloud import Fault, Symptom
+from declaration import Declaration, Editor, expand, owner_of, unprotected, with_resource
+from journal import Call, GaveUp, Note, Verb
+from judge import compare
+from processes import HarnessError, eventually
+from profiles import Drift, Syntax
+from terraform import Terraform
+from user import STACK, WAIT, Change, User
+
+# A round can be lost to a stale plan, to a question, to a held action, or to protection.
+RECOVERY_ROUNDS = 4
+
+SYMPTOMS = {
+    Verb.CREATE: [Symptom.REFUSED, Symptom.REFUSED, Symptom.BUSY, Symptom.LOST, Symptom.LATE],
+    Verb.UPDATE: [Symptom.REFUSED, Symptom.REFUSED, Symptom.LOST, Symptom.HIDDEN, Symptom.VANISHED],
+    Verb.DELETE: [Symptom.REFUSED, Symptom.REFUSED, Symptom.BUSY, Symptom.LOST],
+}
+
+
+class History:
+    def __init__(self, user: User) -> None:
+        self._user, self._profile = user, user.profile
+        self._editor = Editor(user.profile)
+        self._is_template = user.profile.syntax is Syntax.TEMPLATE
+        self._previous: Declaration = ()
+        self._rng = Random(f"{user.profile.seed}/start")
+
+    def run(self, steps: int) -> Iterator[None]:
+        """Yields after each step, so that the caller can judge the journal."""
+        self._previous = self._editor.initial(self._rng)
+        if not self._apply(self._previous):
+            raise HarnessError("the first plan was rejected")
+        yield
+        for number in range(1, steps + 1):
+            # Each step has its own generator, so that a race in a step does not change the later choices.
+            self._rng = Random(f"{self._profile.seed}/{number}")
+            step = self._choose_step(is_last=number == steps)
+            self._user.record(Note(f"step {number}: {step.__name__.strip('_')}"))
+            step()
+            yield
+        self._user.record(Note("all faults have ended"))
+        self._recover()
+        yield
+        self._destroy()
+        yield
+
+    def _choose_step(self, *, is_last: bool) -> Callable[[], None]:
+        if is_last and self._profile.members == 3:
+            return self._crash
+        steps = [self._edit] * 6 + [self._crash, self._read]
+        if self._user.is_converged and not self._user.has_drift:
+            steps += [self._drift, self._drift, self._drift, self._move]
+        else:
+            steps += [self._revert, self._revert, self._read, self._read, self._answer, self._answer, self._recover]
+        return self._rng.choice([*steps, self._roll_back, self._roll_back] if self._is_template else steps)
+
+    def _apply(self, declaration: Declaration, *flags: str) -> bool:
+        change = self._user.plan(declaration, *flags)
+        return change is not None and self._user.submit(change)
+
+    def _edit(self) -> None:
+        change = self._prepare(self._edited())
+        if change is None:
+            return
+        language, chance = self._user.language, self._rng.random()
+        if isinstance(language, Terraform) and chance < 0.15:
+            self._user.record(Note("fault: creates return an error with their object"))
+            language.taint_marker.touch()
+            self._submit(change, None)
+            language.taint_marker.unlink()
+        else:
+            self._submit(change, self._choose_fault(change) if chance < 0.75 else None)
+
+    def _crash(self) -> None:
+        """Kills the leader, or the command, while the cloud withholds a response."""
+        for _ in range(RECOVERY_ROUNDS):
+            change = self._prepare(self._edited())
+            if change and (fault := self._choose_fault(change)):
+                self._submit(change, replace(fault, symptom=Symptom.STALLED))
+                return
+
+    def _revert(self) -> None:
+        if change := self._prepare(self._previous):
+            self._submit(change, self._choose_fault(change) if self._rng.random() < 0.3 else None)
+
+    def _move(self) -> None:
+        """Renames a resource with `moved`."""
+        singles = [resource for resource in self._user.accepted if resource.count is None]
+        if singles:
+            self._apply(with_resource(self._user.accepted, replace(self._rng.choice(singles), moved=True)))
+            self._previous = self._user.accepted  # Reverting the rename would need another `moved` entry.
+
+    def _roll_back(self) -> None:
+        user = self._user
+        history = user.history()
+        if len(history) < 2 or user.has_drift:
+            return
+        earlier = history[-2]["revision"]
+        moves = [
+            {resource.key for resource in user.revisions[number] if resource.moved} for number in (earlier, earlier + 1)
+        ]
+        if user.is_converged and moves[0] == moves[1]:
+            self._submit(user.to_revision(earlier), None)
+        elif history[-2]["settled"] and history[-1]["rollback_to"] is None and not user.is_converged:
+            user.undo()
+
+    def _read(self) -> None:
+        commands: list[tuple[str, ...]] = [("stack", verb, STACK) for verb in ("show", "explain", "resources")]
+        commands += [("stack", "approve", STACK, "--preview"), ("stack", "check", STACK, "--report-only")]
+        with self._user.reading():
+            for command in self._rng.sample(commands, 2):
+                self._user.run(*command)
+            if self._profile.drift is Drift.REPORT or not self._user.has_drift:
+                self._user.run("stack", "check", STACK)
+
+    def _drift(self) -> None:
+        user, rng = self._user, self._rng
+        objects, desired = user.cloud.objects(), expand(user.accepted)
+        if not objects:
+            return
+        victim = rng.choice(sorted(objects, key=lambda found: found.owner))
+        changes = [None, replace(victim.settings, value=999)]
+        if not self._is_template:
+            changes.append(replace(victim.settings, place="south"))
+        user.cloud.tamper(victim.id, rng.choice(changes))
+        user.has_drift = True
+        if self._profile.drift is Drift.REPORT:
+            self._read()
+            return
+
+        def is_repaired() -> bool:
+            return compare(desired, user.cloud.objects()) is None
+
+        def is_over() -> bool:
+            status = user.query("stack", "show", STACK)["status"]
+            return status == "failed" or (status == "converged" and is_repaired())
+
+        user.is_converged = False
+        if self._profile.drift is Drift.CHECK:
+            if user.run("stack", "check", STACK, WAIT).code == 0:
+                user.report_success(user.accepted)
+                return
+        elif not eventually(is_over):
+            user.record(GaveUp("drift was neither repaired nor held"))
+            return
+        for _ in range(RECOVERY_ROUNDS):
+            if not user.approve():
+                break
+        if user.query("stack", "show", STACK)["status"] == "converged":
+            user.report_success(user.accepted)
+
+    def _answer(self) -> None:
+        """Resolves and approves, unless a held action could stem from a false "not found"."""
+        self._user.resolve()
+        existing = {found.owner for found in self._user.cloud.objects()}
+        held = self._user.query("stack", "approve", STACK, "--preview")
+        if all(action["destroys"] or owner_of(action["resource"]) not in existing for action in held):
+            self._user.approve()
+
+    def _recover(self) -> None:
+        for attempt in range(RECOVERY_ROUNDS):
+            declaration = self._user.accepted
+            if self._apply(unprotected(declaration) if attempt else declaration) and self._user.is_converged:
+                return
+            self._answer()
+        self._user.record(GaveUp(f"{RECOVERY_ROUNDS} applies did not succeed"))
+
+    def _destroy(self) -> None:
+        user = self._user
+        declaration = unprotected(user.accepted)
+        is_ready = declaration == user.accepted or self._apply(declaration)
+        if not (is_ready and self._apply(declaration, "--destroy") and user.is_converged):
+            user.record(GaveUp("the stack could not be destroyed"))
+
+    def _edited(self) -> Declaration:
+        # Protection does not cover a deletion that has already started.
+        return self._editor.edit(self._user.accepted, self._rng, may_protect=self._user.is_converged)
+
+    def _prepare(self, declaration: Declaration) -> Change | None:
+        user, chance = self._user, self._rng.random()
+        roll_back = self._is_template and self._rng.random() < 0.4
+        resource = self._rng.choice(declaration)
+        if chance < 0.1 and resource.count is None and resource.key in expand(user.accepted):
+            return user.plan(declaration, "--replace", user.language.address(resource), roll_back=roll_back)
+        if chance > 0.85 and not self._is_template:
+            return user.plan(declaration, "--target", user.language.address(resource))
+        if chance > 0.65 and self._is_template and not user.has_drift:
+            return user.without_plan(declaration, roll_back=roll_back)
+        return user.plan(declaration, roll_back=roll_back)
+
+    def _choose_fault(self, change: Change) -> Fault | None:
+        existing = {found.owner for found in self._user.cloud.objects()}
+        created = {permit.owner for permit in change.permits if permit.verb is Verb.CREATE}
+        likely = {
+            (permit.owner, permit.verb)
+            for permit in change.permits
+            if (permit.verb is Verb.CREATE or permit.owner in existing)
+            and not (permit.verb is Verb.UPDATE and permit.owner in created)
+        }
+        if not likely:
+            return None
+        owner, verb = self._rng.choice(sorted(likely))
+        symptom = self._rng.choice(SYMPTOMS[verb])
+        if symptom is Symptom.HIDDEN and self._profile.drift is Drift.BACKGROUND:
+            symptom = Symptom.VANISHED  # A drift check cannot tell a consistent lie from the truth.
+        return Fault(symptom, verb, owner, self._user.language.timeout_status)
+
+    def _submit(self, change: Change, fault: Fault | None) -> None:
+        user = self._user
+        if fault:
+            user.record(Note(f"fault: {fault.symptom} {fault.verb} of {fault.owner}"))
+        before, position = user.accepted, len(user.cloud.journal)
+        if user.submit(change, fault):
+            self._previous = before
+        if fault is None or not fault.struck or user.is_converged:
+            return
+        user.has_drift |= fault.symptom in (Symptom.HIDDEN, Symptom.VANISHED)
+        if not self._is_template and fault.verb is Verb.CREATE and fault.symptom in (Symptom.LOST, Symptom.LATE):
+            # The provider returned an error and no id, so the user must remove the object, as with Terraform.
+            for entry in user.cloud.journal[position:]:
+                if isinstance(entry, Call) and not entry.answered:
+                    user.cloud.tamper(entry.target.id, None)
+                    user.has_drift = True

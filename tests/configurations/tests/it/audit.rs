@@ -1,0 +1,34 @@
+//! Short runs of the auditor in `tests/audit/`. Use `make audit` for more and longer histories.
+
+use std::path::Path;
+use std::process::Command;
+
+use anneal_test_support::{binary, provider};
+
+fn python() -> Command {
+    let mut command = Command::new("python3");
+    command.current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("../audit"));
+    command.arg("-B");
+    command
+}
+
+fn assert_succeeds(command: &mut Command) {
+    let output = command.output().unwrap();
+    let stdout = String::from_utf8_lossy(&output.stdout);
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert!(output.status.success(), "{command:?}\n{stdout}{stderr}");
+}
+
+#[test]
+fn each_rule_rejects_a_faulty_journal() {
+    assert_succeeds(python().args(["-m", "unittest"]));
+}
+
+#[test]
+fn short_histories_break_no_rule() {
+    let mut auditor = python();
+    auditor.args([".", "--seeds", "1-3", "--steps", "3"]);
+    auditor.arg("--anneal").arg(binary());
+    auditor.arg("--provider").arg(provider());
+    assert_succeeds(&mut auditor);
+}
