@@ -26,6 +26,7 @@ from server import serve
 from terraform import install_provider
 from user import User
 
+AUDITOR = str(Path(__file__).resolve().parent)
 PASSED, NOT_RUN = "passed", "not-run"
 
 
@@ -80,9 +81,7 @@ def audit(options: argparse.Namespace, profile: Profile) -> str:
         print(f"  files: {root}")
     if result != PASSED:
         flags = ["--anneal", str(options.anneal), "--provider", str(options.provider), "--steps", str(options.steps)]
-        print(
-            f"  replay: python3 -B {shlex.join([str(Path(__file__).resolve().parent), *flags])} --seeds {profile.seed} --keep"
-        )
+        print(f"  replay: python3 -B {shlex.join([AUDITOR, *flags])} --seeds {profile.seed} --keep")
     sys.stdout.flush()
     return result
 

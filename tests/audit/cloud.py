@@ -115,6 +115,7 @@ class Cloud:
             if symptom is Symptom.STALLED:
                 self._stalled_key = key or ""
                 self._changed.wait_for(lambda: self._fault is not fault)
+                return response
             return (fault.timeout_status, {"error": "timeout"}) if fault else response
 
     def _take_fault(self, verb: Verb, target: CloudObject) -> Fault | None:

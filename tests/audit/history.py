@@ -76,6 +76,8 @@ class History:
             language.taint_marker.unlink()
         else:
             self._submit(change, self._choose_fault(change) if chance < 0.75 else None)
+        if not self._user.is_converged and self._rng.random() < 0.5:
+            self._rng.choice([self._answer, self._roll_back if self._is_template else self._revert])()
 
     def _crash(self) -> None:
         """Kills the leader, or the command, while the cloud withholds a response."""
@@ -99,7 +101,7 @@ class History:
     def _roll_back(self) -> None:
         user = self._user
         history = user.history()
-        if len(history) < 2 or user.has_drift:
+        if len(history) < 2 or (user.has_drift and user.is_converged):
             return
         earlier = history[-2]["revision"]
         moves = [
@@ -124,7 +126,10 @@ class History:
         objects, desired = user.cloud.objects(), expand(user.accepted)
         if not objects:
             return
-        victim = rng.choice(sorted(objects, key=lambda found: found.owner))
+        objects.sort(key=lambda found: found.owner)
+        # Prefers the objects whose repair needs approval.
+        guarded = {owner for owner, declared in desired.items() if declared.protected or declared.immutable}
+        [victim] = rng.choices(objects, [4 if found.owner in guarded else 1 for found in objects])
         changes = [None, replace(victim.settings, value=999)]
         if not self._is_template:
             changes.append(replace(victim.settings, place="south"))
@@ -132,7 +137,12 @@ class History:
         user.has_drift = True
         if self._profile.drift is Drift.REPORT:
             self._read()
-            return
+        else:
+            self._repair()
+
+    def _repair(self) -> None:
+        user = self._user
+        desired = expand(user.accepted)
 
         def is_repaired() -> bool:
             return compare(desired, user.cloud.objects()) is None
