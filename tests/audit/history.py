@@ -141,28 +141,26 @@ class History:
             self._repair()
 
     def _repair(self) -> None:
+        """Lets Anneal repair drift, and approves the repairs that Anneal holds."""
         user = self._user
-        desired = expand(user.accepted)
-
-        def is_repaired() -> bool:
-            return compare(desired, user.cloud.objects()) is None
 
         def is_over() -> bool:
-            status = user.query("stack", "show", STACK)["status"]
-            return status == "failed" or (status == "converged" and is_repaired())
+            stack = user.query("stack", "show", STACK)
+            is_repaired = stack["status"] == "converged" and not compare(expand(user.accepted), user.cloud.objects())
+            return is_repaired or stack["status"] == "failed" or (stack["held"] and stack["status"] == "converged")
 
         user.is_converged = False
         if self._profile.drift is Drift.CHECK:
-            if user.run("stack", "check", STACK, WAIT).code == 0:
-                user.report_success(user.accepted)
-                return
+            user.run("stack", "check", STACK, WAIT)
         elif not eventually(is_over):
             user.record(GaveUp("drift was neither repaired nor held"))
             return
         for _ in range(RECOVERY_ROUNDS):
             if not user.approve():
                 break
-        if user.query("stack", "show", STACK)["status"] == "converged":
+        # A stack whose only problem is a held repair also has the status `converged`.
+        stack = user.query("stack", "show", STACK)
+        if stack["status"] == "converged" and not stack["held"]:
             user.report_success(user.accepted)
 
     def _answer(self) -> None:
