@@ -14,7 +14,10 @@ const DETAIL_MARGIN: usize = 6;
 
 /// Returns `true` if the action deletes an existing object.
 fn destroys(action: &v1::HeldAction) -> bool {
-    !matches!(action.action.as_str(), "create" | "update" | "recreate" | "repair")
+    !matches!(
+        action.action.as_str(),
+        "create" | "update" | "recreate" | "repair"
+    )
 }
 
 /// Formats each action with its object and reason, followed by the objects that would be destroyed.

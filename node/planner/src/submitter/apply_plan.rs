@@ -82,24 +82,21 @@ impl Submitter {
             .iter()
             .filter_map(|it| Some(it.directive?.0))
             .collect();
-        let observed = effects
-            .observed_before
-            .into_iter()
-            .chain(effects.observed_after);
-        let (in_sync, reported): (Vec<_>, Vec<_>) = observed
-            .filter(|it| {
-                it.observation == DriftObservation::InSync || !directed.contains(&it.instance)
-            })
-            .partition(|it| it.observation == DriftObservation::InSync);
+        let is_undirected = |it: &ObserveItem| {
+            it.observation == DriftObservation::InSync || !directed.contains(&it.instance)
+        };
+        let (mut before, mut after) = (effects.observed_before, effects.observed_after);
+        before.retain(is_undirected);
+        after.retain(is_undirected);
         let configuration = None;
         difference.consent = Consent::Permits(Box::new(Plan {
             items,
             configuration,
         }));
-        self.commit_observations(&in_sync).await?;
+        self.commit_observations(&before).await?;
         let outcome = self.propose(context, kind, difference).await?;
         // The plan does not repair this drift. If recording fails, the next drift check finds it.
-        if let Err(error) = self.commit_observations(&reported).await {
+        if let Err(error) = self.commit_observations(&after).await {
             anneal_telemetry::warn!("drift that a plan found was not recorded: {error}");
         }
         Ok(outcome)
