@@ -4,12 +4,13 @@
 
 use std::collections::BTreeMap;
 
+use anneal_definition::body::TERRAFORM_PROPERTY;
 use anneal_definition::provider::{PLUGIN_KEY, ProviderConfig};
 use anneal_hcl_compile::late::{LATE_KEY, LatePath, LateProvider, pointer, step_name};
 use anneal_hcl_config::address::{InstanceAddress, ProviderAddress};
 use anneal_hcl_plan::{AppliedConfigs, ConfiguredInstance, ProviderInstance};
 use anneal_hcl_value::schema::{Block, Nesting};
-use anneal_hcl_value::{Data, Number, Value};
+use anneal_hcl_value::{Data, Number, Value, json};
 use anneal_provider::Values;
 use serde_json::Value as Json;
 
@@ -82,8 +83,22 @@ impl AppliedConfigs for Applied {
     fn is_unchanged(&self, instance: &ConfiguredInstance<'_>) -> bool {
         let block = Some(&instance.schema.block);
         let applied = self.0.get(instance.address);
-        applied.is_some_and(|applied| members_equal(instance.config, &applied.properties, block))
+        applied.is_some_and(|applied| {
+            members_equal(instance.config, &applied.properties, block)
+                && types_equal(instance.config, &applied.properties)
+        })
     }
+}
+
+/// Returns whether the dynamically typed arguments of `config` have the types that were last
+/// applied. A list and a set can have the same JSON, but a provider sees a change.
+fn types_equal(config: &Value, stored: &Values) -> bool {
+    let metadata = stored.get(TERRAFORM_PROPERTY);
+    let types = metadata.and_then(|metadata| metadata["types"].as_object());
+    types.into_iter().flatten().all(|(name, stored)| {
+        let value = config.get(name).filter(|value| !value.is_null());
+        value.is_none_or(|value| json::encode_type(value.ty()) == *stored)
+    })
 }
 
 /// Sets the part of `value` at `path` to null.

@@ -222,6 +222,16 @@ fn targeted_apply_does_not_pass_new_data_to_other_resources() {
 }
 
 #[test]
+fn plan_without_a_refresh_shows_a_change_of_type() {
+    let project = Project::new(r#"resource "terraform_data" "a" { input = tolist(["x"]) }"#);
+    let project = project.served();
+    project.apply();
+    project.ok(&["stack", "check", "app"]);
+    project.edit("tolist", "toset");
+    assert_eq!(project.actions(&[]), ["terraform_data.a: update"]);
+}
+
+#[test]
 fn state_import_refuses_to_change_or_lose_objects() {
     let project = Project::new(r#"resource "terraform_data" "a" { input = "new" }"#);
     let import = ["apply", "--yes", "--import-state", "../state"];
