@@ -1,8 +1,8 @@
 //! Rejects a plan whose actions depend on the outcome of an earlier apply's running action.
 //!
 //! A plan compares the configuration with the stored objects. If an action is about to give an
-//! object other values, or to delete an object that the plan keeps, the plan would not list what its
-//! apply needs to do. The client waits for the action, and plans again.
+//! object other values, or to delete an object that the plan keeps, the plan would not list what
+//! its apply needs to do. The client waits for the action, and plans again.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
