@@ -24,10 +24,14 @@ fn each_rule_rejects_a_faulty_journal() {
     assert_succeeds(python().args(["-m", "unittest"]));
 }
 
+/// Seed 9 uses a template with local state, and has a rollback and an update of a missing object.
+/// Seed 14 uses `.tf` files on three members, and has background drift repair, an approval and a
+/// failover. Release `9944062c` fails both seeds. After changing the auditor's random choices, pick
+/// seeds that cover the same steps.
 #[test]
 fn short_histories_break_no_rule() {
     let mut auditor = python();
-    auditor.args([".", "--seeds", "1-3", "--steps", "3"]);
+    auditor.args([".", "--seeds", "9,14", "--steps", "4"]);
     auditor.arg("--anneal").arg(binary());
     auditor.arg("--provider").arg(provider());
     assert_succeeds(&mut auditor);
