@@ -35,6 +35,7 @@ class Template:
     def permits(self, plan: Any, desired: Desired, objects: list[CloudObject]) -> Iterator[Permit]:
         for change in plan["resources"]:
             owner, action = owner_of(change["name"]), change["action"]
+            existing = [found.id for found in objects if found.owner == owner]
             is_replaced = action == "replace" or change["may_be_replaced"]
             if owner in desired and (is_replaced or action == "create"):
                 yield Permit(Verb.CREATE, owner, desired[owner].settings)
@@ -42,9 +43,9 @@ class Template:
                 yield Permit(Verb.UPDATE, owner, desired[owner].settings)
             if is_replaced or action == "delete" or change["may_be_deleted"]:
                 yield Permit(Verb.DELETE, owner)
-            elif change["delete_replaced"] or action == "take_back":
+            elif change["delete_replaced"] or (action == "take_back" and len(existing) > 1):
                 # The plan does not identify the earlier objects that it deletes.
-                yield from (Permit(Verb.DELETE, owner, object_id=old.id) for old in objects if old.owner == owner)
+                yield from (Permit(Verb.DELETE, owner, object_id=object_id) for object_id in existing)
 
     def _definition(self, resource: Resource, labels: dict[str, str]) -> dict[str, Any]:
         definition: dict[str, Any] = {"type": "Anneal::Http", "properties": self._properties(resource, labels)}
