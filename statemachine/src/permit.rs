@@ -10,6 +10,7 @@
 pub(crate) mod inherit;
 pub(crate) mod legacy;
 
+use crate::command::DeletionPolicy;
 use crate::id::{InstanceId, ResourceId};
 use crate::level::Feature;
 use crate::row::{ActionSet, Grant, InstanceRow};
@@ -213,13 +214,16 @@ fn is_protected_itself(state: &State, id: ResourceId) -> bool {
 }
 
 /// Returns whether protection forbids destroying the instance, whatever its grant says. Protecting
-/// a whole stack covers only objects that have held data.
+/// a whole stack covers only objects that have held data and would be deleted.
 pub(crate) fn is_shielded(state: &State, id: InstanceId) -> bool {
     let row = &state.instance(id).row;
-    let has_data = || includes_successor(state, id);
+    let resource = state.resource(row.resource);
+    let deletion = resource.policy().map(|policy| policy.deletion);
+    let is_retained = resource.definition().is_none() && deletion == Some(DeletionPolicy::Retain);
+    let loses_data = || includes_successor(state, id) && !is_retained;
     state.has(Feature::Permits)
         && (is_protected_itself(state, row.resource)
-            || (is_protected(state, row.resource) && has_data()))
+            || (is_protected(state, row.resource) && loses_data()))
 }
 
 /// Returns whether the instance's object is provably the leftover of a failed create.

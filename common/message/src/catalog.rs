@@ -71,10 +71,10 @@ messages! {
              by {dependent}{}",
             and_more(more.unwrap_or(0))
         );
-        /// A removed resource is deleted early so that a dependency can be replaced.
+        /// A removed resource is deleted early, before a replacement or a create of its type.
         DeletedToUnblockDependency { dependent: Text, more: Option<u64> } = "deleted_to_unblock_dependency"
         => (
-            "the object is deleted early so that a dependency can be replaced; this leaves a \
+            "the object is deleted early to make way for a new object; this leaves a \
              broken reference in {dependent}{}",
             and_more(more.unwrap_or(0))
         );

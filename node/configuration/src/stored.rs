@@ -141,7 +141,13 @@ pub(crate) fn managed_address(name: &str) -> Option<InstanceAddress> {
 
 /// Returns the provider that created or last updated the object.
 pub(crate) fn applied_provider(instance: &StoredInstance) -> Option<ProviderInstance> {
-    let settings = instance.properties.as_ref()?.get(TERRAFORM_PROPERTY)?;
+    // A failed create has no applied properties, so use the definition that it attempted.
+    let settings = match &instance.properties {
+        Some(properties) => properties.get(TERRAFORM_PROPERTY)?.clone(),
+        None => anneal_definition::body::properties(&instance.body)?
+            .get(TERRAFORM_PROPERTY)?
+            .clone(),
+    };
     let address = settings.get("provider")?.as_str()?;
     let (config, key) = ProviderConfigAddress::parse_instance(address).ok()?;
     Some(ProviderInstance { config, key })

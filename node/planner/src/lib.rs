@@ -6,7 +6,8 @@
 //! modifies an external object.
 
 pub mod configuration;
-pub mod machine;
 pub mod preview;
 pub mod submit;
 pub mod submitter;
+
+pub use anneal_memory as machine;

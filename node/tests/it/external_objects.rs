@@ -8,9 +8,12 @@ use crate::engine::{
 };
 use anneal_node::Member;
 use anneal_proto::v1::{Import, StackOptions, SubmitHeader, Verb};
-use anneal_statemachine::command::{Approval, Change, CommandKind, ExistingObject};
-use anneal_statemachine::id::{RequestId, StackId};
+use anneal_statemachine::command::{
+    Change, ChangeStack, CommandKind, Consent, Difference, ExistingObject, Plan, PlanItem,
+};
+use anneal_statemachine::id::{RequestId, Revision, StackId};
 use anneal_statemachine::outcome::{Outcome, Rejection};
+use anneal_statemachine::row::ActionSet;
 use anneal_statemachine::view::{Phase, Status};
 use anneal_test_support::eventually_async;
 
@@ -286,7 +289,7 @@ async fn marking_an_imported_object_approves_its_replacement() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn approved_imported_object_is_replaced_at_the_next_attempt() {
+async fn imported_object_is_replaced_if_a_plan_permits_it() {
     let directory = tempfile::tempdir().unwrap();
     let world = Arc::new(FakeCloud::new());
     world.insert_unmanaged("there", "before");
@@ -298,27 +301,29 @@ async fn approved_imported_object_is_replaced_at_the_next_attempt() {
     let stack = try_submit(&member, "s", &text, header).await.unwrap();
     until_failed(&member, stack).await;
 
-    let instance = member.replica().read(|state| {
-        let resource = state.resource(state.resource_named(stack, "web")?)?;
-        Some(resource.current?.id)
-    });
-    let request = || RequestId(*uuid::Uuid::now_v7().as_bytes());
-    let approve = CommandKind::Approve {
-        request: request(),
-        stack,
-        approval: Approval {
-            destroy: instance.into_iter().collect(),
-            ..Approval::default()
+    let item = PlanItem {
+        name: "web".into(),
+        actions: ActionSet::REPLACE | ActionSet::CREATE,
+        directive: None,
+    };
+    let difference = Difference {
+        consent: Consent::Permits(Box::new(Plan {
+            items: vec![item],
+            configuration: None,
+        })),
+        ..Difference::default()
+    };
+    let plan = CommandKind::ChangeStack(ChangeStack {
+        request: RequestId(*uuid::Uuid::now_v7().as_bytes()),
+        namespace: "default".into(),
+        name: "s".into(),
+        author: None,
+        change: Change::Update {
+            base: Revision(1),
+            difference,
         },
-    };
-    let retry = CommandKind::Retry {
-        request: request(),
-        stack,
-        resource: "web".into(),
-    };
-    for command in [approve, retry] {
-        member.replica().commit(command).await.unwrap();
-    }
+    });
+    member.replica().commit(plan).await.unwrap();
     until_converged(&member, stack).await;
     assert_eq!(world.effects_on("web"), ["create", "delete"]);
     member.shutdown().await.unwrap();

@@ -496,7 +496,7 @@ impl Resource<'_> {
     ///
     /// For a resource declared in HCL, the failure is definite even if the object cannot be read.
     /// This is safe because the delete is no longer running. If the object is in fact gone, the
-    /// next retry or plan detects that.
+    /// next plan detects that.
     async fn check_refused(
         &self,
         object: &ExistingObject,
@@ -511,6 +511,7 @@ impl Resource<'_> {
             Err(_) => self.is_hcl,
         };
         match is_refused {
+            true if self.is_hcl => Err(provider_failure(self.provider(), &error).without_retry()),
             true => Err(provider_failure(self.provider(), &error)),
             false => Ok(()),
         }

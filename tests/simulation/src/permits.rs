@@ -240,7 +240,10 @@ impl InstanceCheck<'_> {
         }
         let is_shielded = |model: &ReferenceModel, id| {
             model.is_protected_itself(id)
-                || (model.is_protected(id) && holds_data && self.is_in_use)
+                || (model.is_protected(id)
+                    && holds_data
+                    && self.is_in_use
+                    && !model.is_removed_and_retained(id))
         };
         if is_shielded(before, old.resource)
             && is_shielded(after, new.resource)

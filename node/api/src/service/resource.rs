@@ -243,7 +243,7 @@ fn next_retry_ms(state: &StateMachine, stack: StackId, wait: Option<&WaitReason>
 /// case: a resource whose repair awaits approval still counts as settled.
 pub(super) fn held_repair(state: &StateMachine, view: &ResourceView<'_>) -> Option<Message> {
     let reason = state.hold_reason(view.current?.id)?;
-    (!reason.is_destructive()).then(|| reason.message())
+    (!reason.is_blocking()).then(|| reason.message())
 }
 
 /// Whether an event with further details exists for this kind of drift.

@@ -20,7 +20,7 @@ use crate::submit::{StackReader as _, SubmitError};
 
 /// Maximum number of actions in a plan's `order` steps, and of instances in its `skip` list. Both
 /// must fit in a single log entry and in the stack's database row.
-const MAX_ORDERED_ACTIONS: usize = 10_000;
+const MAX_ORDERED_ACTIONS: usize = 100_000;
 
 /// Maximum number of dependencies between the steps of a plan. The dependencies take space both in
 /// the log entry and in the stack's database row.

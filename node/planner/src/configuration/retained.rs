@@ -17,7 +17,7 @@ use anneal_statemachine::{
 };
 use anneal_store::replica::Replica;
 
-use super::{StoredInstance, StoredStack};
+use super::{StoredInstance, StoredStack, actions::has_permits};
 use crate::submit::{StackReader as _, SubmitError, rollback::restore_resource};
 
 /// Adds the definitions of the `retained` resources that have pending work, or that depend on a
@@ -51,6 +51,19 @@ pub(super) fn withdraw_pending_work(
         if let Some(definition) = &mut set.definition {
             definition.policy.moved_from = None;
             definition.depends_on.retain(survives);
+            let is_broken = || {
+                !definition
+                    .references
+                    .iter()
+                    .all(|it| survives(&it.resource))
+            };
+            if pending.is_some() && is_broken() && !has_permits(replica) {
+                return Err(SubmitError::Argument(format!(
+                    "the plan omits {}, which an earlier apply has not finished: plan without \
+                     -target, or run `anneal cluster upgrade` first",
+                    set.name
+                )));
+            }
             if pending.is_some() {
                 retain_references(definition, survives);
             }

@@ -23,7 +23,7 @@ use tokio::{
 };
 
 use super::error::{ByteSize, SubmitError, Unavailable};
-use crate::machine::{Memory, MemoryMonitor};
+use anneal_memory::{Memory, MemoryMonitor};
 
 /// How long a submission waits for memory before the client is asked to retry. Most submissions
 /// finish within a second.

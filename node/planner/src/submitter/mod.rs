@@ -19,6 +19,7 @@ mod work;
 use std::{sync::Arc, time::Duration};
 
 use anneal_definition::Limits;
+use anneal_memory::MemoryMonitor;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Change, ChangeStack, CommandKind, Difference, Import, StackAction},
@@ -33,7 +34,6 @@ pub use self::previews::{find_leftovers, preview};
 use self::{inquiry::INQUIRY_BASE, lanes::Lanes, propose::ChangeKind};
 use crate::{
     configuration::{ConfigurationPlanner, ModuleCache},
-    machine::MemoryMonitor,
     preview::DriftMonitor,
     submit::{
         OutputReader,

@@ -20,9 +20,9 @@ use futures_util::FutureExt;
 use super::call::{self, ProviderOperation, ProviderResponse};
 use super::duplicates::DuplicateSearch;
 use super::executor::Executor;
-use super::late_create;
 use super::prior_state::PriorState;
 use super::request::ProviderRequest;
+use super::{late_create, missing};
 
 /// An old instance that a newer instance of the same resource is replacing.
 struct Predecessor {
@@ -54,7 +54,10 @@ pub(super) async fn call(
         request,
     };
     let mut response = match handover.prepare(operation).await {
-        Ok(()) => call::call(&*request.provider, ctx, operation).await,
+        Ok(()) => match missing::check(ctx, request).await {
+            Some(response) => response,
+            None => call::call(&*request.provider, ctx, operation).await,
+        },
         Err(failure) => ProviderResponse::Applied(Err(Failure {
             verdict: FailureEffect::NothingDone,
             ..failure

@@ -17,6 +17,7 @@ mod import;
 mod late_create;
 mod ledger;
 pub(crate) mod local_clusters;
+mod missing;
 mod nested;
 mod outcome;
 mod preflight;

@@ -112,6 +112,8 @@ pub(crate) struct ActionSnapshot {
     pub(crate) tainted: bool,
     /// Whether an operator has marked the object as healthy since its last action.
     pub(crate) is_untainted: bool,
+    /// Whether the object was reported missing, and an attempt to recreate it has failed.
+    pub(crate) is_missing: bool,
     /// For a probe after an interrupted create, whether the engine may have reached that create.
     /// Set only if the create was queued behind its dependencies in a chunk, and its inputs were
     /// not recorded.
@@ -269,6 +271,7 @@ pub(crate) fn check_and_snapshot(
         traits: row.traits,
         tainted: row.tainted,
         is_untainted: row.marked_healthy,
+        is_missing: row.consent.is_missing,
         lost_predecessors: predecessors_of_lost_create(machine, row),
         sources: references.iter().map(source).collect(),
         // A recorded `effect.host` is always this engine's host, because the probe is assigned only

@@ -169,7 +169,9 @@ impl ProviderRequest {
         if let Some(result) = request.load_config(rows, declared, moved_from.is_some())? {
             return Ok(PreparedAction::Finished(result));
         }
-        request.assume_declared_properties(rows, progress)?;
+        if let Some(result) = request.assume_declared_properties(rows, progress)? {
+            return Ok(PreparedAction::Finished(result));
+        }
         let ended = match request.snapshot.assignment.action {
             Action::Delete => {
                 request.collect_prior_secrets(rows, progress)?;
@@ -451,7 +453,7 @@ impl ProviderRequest {
         }
     }
 
-    fn prior(&self) -> Prior<'_> {
+    pub(super) fn prior(&self) -> Prior<'_> {
         Prior {
             properties: self.prior_state.properties.as_ref(),
             attributes: Some(&self.prior_state.attributes),

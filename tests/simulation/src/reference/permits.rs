@@ -3,7 +3,7 @@
 //! This module assumes that the grants in the state machine's rows are correct. The
 //! [oracle](crate::permits) checks them separately, using the commands in the log.
 
-use anneal_statemachine::command::ErrorClass;
+use anneal_statemachine::command::{DeletionPolicy, ErrorClass};
 use anneal_statemachine::level::Feature;
 use anneal_statemachine::row::{ActionSet, Grant, GrantSource, Hold, ReportedDrift};
 
@@ -50,6 +50,11 @@ impl ReferenceModel<'_> {
         self.has_permits() && self.policy(resource).stateful.unwrap_or(by_type)
     }
 
+    /// Returns whether the resource has left the template with `deletion_policy: retain`.
+    pub fn is_removed_and_retained(&self, resource: ResourceId) -> bool {
+        !self.is_desired(resource) && self.policy(resource).deletion == DeletionPolicy::Retain
+    }
+
     fn grant(&self, resource: ResourceId) -> Option<Grant> {
         let expired_at = self.stack_of(resource)?.permits.expired_at;
         (self.resources[&resource].grant).filter(|grant| grant.index() > expired_at)
@@ -79,7 +84,8 @@ impl ReferenceModel<'_> {
         let id = self.instances[&instance].resource;
         let (holds_data, is_leftover) =
             (self.holds_data(instance), self.is_failed_create(instance));
-        if self.is_protected_itself(id) || (self.is_protected(id) && holds_data && !is_leftover) {
+        let loses_data = holds_data && !is_leftover && !self.is_removed_and_retained(id);
+        if self.is_protected_itself(id) || (self.is_protected(id) && loses_data) {
             return false;
         }
         let is_repairing = self.grant(id).is_some_and(|grant| {

@@ -14,6 +14,7 @@ const RULES: &[Rule] = &[
     ("anneal-oidc", &[]),
     ("anneal-seal", &[]),
     ("anneal-collections", &[]),
+    ("anneal-memory", &[]),
     ("anneal-message", &[]),
     (
         "anneal-statemachine",
@@ -198,6 +199,7 @@ const RULES: &[Rule] = &[
         "anneal-planner",
         &[
             "anneal-definition",
+            "anneal-memory",
             "anneal-policy",
             "anneal-proto",
             "anneal-provider",

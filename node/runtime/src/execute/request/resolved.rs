@@ -1,14 +1,16 @@
-//! Supplies the properties for deleting an object that an operator resolved as present.
+//! Supplies the properties for deleting or updating an object that an operator resolved as present.
 //!
 //! No provider call has reported such an object, so only its physical id is stored. The provider
 //! gets the declared properties of the lost create instead.
 
 use anneal_provider::is_hosted;
 use anneal_statemachine::StateMachine;
+use anneal_statemachine::command::ActionResult;
 use anneal_statemachine::row::Action;
 use anneal_store::replica::Rows;
 
 use super::ProviderRequest;
+use crate::execute::outcome::needs_replacement;
 use crate::execute::preflight::{ActionSnapshot, ChunkProgress};
 
 impl ActionSnapshot {
@@ -17,8 +19,20 @@ impl ActionSnapshot {
     fn may_delete_unreported_object(&self) -> bool {
         let assignment = &self.assignment;
         assignment.lost_action.unwrap_or(assignment.action) == Action::Delete
-            && self.applied_fingerprint.is_none()
-            && !(self.tainted || self.traits.derived_id || is_hosted(&assignment.type_name))
+            && self.may_be_unreported()
+    }
+
+    /// Returns whether the action applies a new definition to such an object. The provider needs the
+    /// old properties to tell whether the edit requires a replacement.
+    fn may_edit_unreported_object(&self) -> bool {
+        self.assignment.action == Action::Update
+            && self.assignment.definition != self.applied_definition
+            && self.may_be_unreported()
+    }
+
+    fn may_be_unreported(&self) -> bool {
+        self.applied_fingerprint.is_none()
+            && !(self.tainted || self.traits.derived_id || is_hosted(&self.assignment.type_name))
     }
 
     /// For the deletion of an unreported object, resolves references to the instances that the
@@ -36,22 +50,26 @@ impl ActionSnapshot {
 
 impl ProviderRequest {
     /// Uses the declared properties as the prior state of an object that has none. Does nothing if
-    /// a value is no longer known, because an incomplete request could delete the wrong object.
+    /// a value is no longer known, because an incomplete request could address the wrong object. An
+    /// update then ends with the returned result.
     pub(super) fn assume_declared_properties(
         &mut self,
         rows: &Rows<'_>,
         progress: &ChunkProgress,
-    ) -> std::io::Result<()> {
+    ) -> std::io::Result<Option<ActionResult>> {
         let has_state =
             self.prior_state.properties.is_some() || !self.prior_state.private.is_empty();
-        if has_state || !self.snapshot.may_delete_unreported_object() {
-            return Ok(());
+        let is_edited = self.snapshot.may_edit_unreported_object();
+        if has_state || !(is_edited || self.snapshot.may_delete_unreported_object()) {
+            return Ok(None);
         }
-        if let Ok(values) = self.values(rows, progress)?
-            && let Ok(evaluated) = self.evaluator.evaluate(&self.definition.body, &values)
+        if let Some(created) = rows.definition(self.snapshot.applied_definition)?
+            && let Ok(values) = self.values(rows, progress)?
+            && let Ok(evaluated) = self.evaluator.evaluate(&created.body, &values)
         {
             self.prior_state.properties = Some(evaluated.properties);
         }
-        Ok(())
+        let is_unknown = is_edited && self.prior_state.properties.is_none();
+        Ok(is_unknown.then(|| needs_replacement("an edit of an object whose values are unknown")))
     }
 }

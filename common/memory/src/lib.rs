@@ -1,7 +1,7 @@
 //! Determines the memory limit of this process and how much memory is still available.
 //!
 //! Several limits apply at once: physical memory, the process's cgroup and each of its ancestors,
-//! and the process's own resource limits. The tightest limit wins. This module does not depend on
+//! and the process's own resource limits. The tightest limit wins. This crate does not depend on
 //! how the memory is used.
 
 mod control_group;
