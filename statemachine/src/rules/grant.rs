@@ -364,11 +364,13 @@ impl ApplyContext<'_> {
         let owner = self.state.instance(id).row.resource;
         self.release_hold(id);
         match reason {
-            HoldReason::Deletion => self.grant(owner, ActionSet::DELETE | ActionSet::UPDATE),
-            HoldReason::Replacement { .. } | HoldReason::Cascade(_) => {
+            HoldReason::Deletion | HoldReason::Replacement { .. } | HoldReason::Cascade(_) => {
                 let is_removed = self.state.resource(owner).definition().is_none();
-                let actions = ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE;
-                self.grant(owner, actions | ActionSet::DELETE.when(is_removed));
+                let replace = (ActionSet::REPLACE | ActionSet::CREATE).when(!is_removed);
+                self.grant(
+                    owner,
+                    ActionSet::UPDATE | replace | ActionSet::DELETE.when(is_removed),
+                );
             }
             HoldReason::Creation => self.grant(owner, ActionSet::CREATE | ActionSet::UPDATE),
             HoldReason::Update { .. } => self.grant(owner, ActionSet::UPDATE),
