@@ -82,6 +82,11 @@ impl ApplyContext<'_> {
         let Some(deposed) = instance_to_restore(self.state, id) else {
             return false;
         };
+        // An older object must not pass for the successor of a missing object.
+        let is_missing = |old| self.state.instance(old).row.consent.is_missing;
+        if self.state.resource(id).deposed().any(is_missing) {
+            return false;
+        }
         // Restoring the old object destroys the current object, which needs consent. Without
         // consent, keep the current object and let the provider try an update.
         //
@@ -234,7 +239,10 @@ impl ApplyContext<'_> {
         let id = self.state.instance(current).row.resource;
         self.grant_successor(current);
         if self.state.instance(current).row.consent.is_missing {
+            // The provider has found the object again.
+            self.track_drift(current, false);
             self.edit_metadata(current, |row| {
+                row.drift = None;
                 row.consent.extras.edit(|extras| extras.is_missing = false);
             });
         }
