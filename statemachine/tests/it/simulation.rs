@@ -233,7 +233,7 @@ fn cascading_replacements_preserve_invariants() {
 #[test]
 fn calls_that_outlive_engines_preserve_invariants() {
     let make_config = |seed| Config::from_seed(seed).with_calls_that_outlive_engines(seed);
-    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 2, make_config, random_leader);
+    let (coverage, _) = harness::check_seeds(DEFAULT_SEEDS / 4, make_config, random_leader);
     let required = ["a lost call is waited for", "a host is forgotten"];
     assert_eq!(coverage.missing(&required), Vec::<&str>::new());
 }

@@ -242,6 +242,7 @@ impl<'a> ReferenceModel<'a> {
                     let instance = self.instances[current];
                     let is_up_to_date = instance.observed
                         == (ObservedState::Present { healthy: true })
+                        && instance.assignment.is_none()
                         && !instance.tainted
                         && instance.fingerprint.is_some()
                         && (instance.fingerprint == self.desired_fingerprint(resource)
@@ -250,7 +251,6 @@ impl<'a> ReferenceModel<'a> {
                         && self.is_idle_and_present(*current)
                         && !self.is_cascade_deleted(*current);
                     (is_up_to_date || is_left_alone)
-                        && instance.assignment.is_none()
                         && !instance.delete_begun
                         && Some(to_set(&instance.requires)) == self.current_dependencies(resource)
                 }

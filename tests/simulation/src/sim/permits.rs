@@ -84,12 +84,15 @@ impl Sim {
         else {
             return;
         };
+        let model = self.reference();
+        // A real plan never leaves out an object whose missing values its other actions need.
+        let has_values = |id: &InstanceId| !model.instances[id].outputs.is_empty();
         let configuration = match &difference.consent {
-            _ if !self.reference().has_permits() => return,
+            _ if !model.has_permits() => return,
             Consent::Plan { .. } => None,
             Consent::Actions(actions) => Some(ConfigurationSteps {
                 order: actions.order.clone(),
-                skip: actions.skip.clone(),
+                skip: actions.skip.iter().copied().filter(has_values).collect(),
                 host: None,
             }),
             _ => return,
