@@ -146,7 +146,7 @@ pub(crate) struct Mark {
     #[command(flatten)]
     target: ResourceArgs,
 
-    /// Mark the resource as healthy again, cancelling a replacement that has not happened yet
+    /// Mark the resource as healthy again, clearing a taint or cancelling a pending replacement
     #[arg(long)]
     healthy: bool,
 

@@ -7,6 +7,7 @@ mod converter;
 mod deferral;
 mod directories;
 mod expressions;
+mod failures;
 mod incremental;
 mod lifecycle;
 mod messages;

@@ -84,13 +84,14 @@ fn failed_destroy_provisioner_keeps_the_object() {
 resource "terraform_data" "a" {
   provisioner "local-exec" {
     when    = destroy
-    command = "exit 5"
+    command = "echo ran >> log; exit 5"
   }
 }"#,
     );
     project.apply();
     let error = project.fails(&["destroy", "--yes"]);
     assert!(error.contains("exited with status 5"), "{error}");
+    assert_eq!(project.read("log"), "ran\n");
     let resources = project.ok(&["stack", "resources", "app"]).out;
     assert!(resources.contains("terraform_data.a"), "{resources}");
 }

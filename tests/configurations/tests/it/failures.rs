@@ -1,0 +1,57 @@
+//! Tests that a provider's error ends an action, and that a tainted object waits for a plan.
+
+use anneal_test_configurations::{Project, ROOT};
+
+use crate::lifecycle::{applied, assert_applies, thing};
+use crate::order::{clear_fault, fault};
+
+/// Fails an apply, and checks that the resource was given up on after one call.
+#[track_caller]
+fn assert_fails_once(project: &Project) {
+    project.take_calls();
+    project.fails(&["apply", "--yes"]);
+    assert_eq!(project.take_calls()["ApplyResourceChange"], 1);
+    let events = project.ok(&["stack", "events", ROOT]).out;
+    assert!(!events.contains("retrying"), "{events}");
+}
+
+/// Creates a project whose only object is tainted by a create that failed halfway.
+fn with_tainted_object() -> Project {
+    let project = Project::new("").with_provider().served();
+    let arguments = fault(&project, "create").replace("fail_before", "fail_after");
+    project.write("main.tf", &thing("a", &arguments));
+    assert_fails_once(&project);
+    clear_fault(&project);
+    assert_eq!(project.cloud.take_changes(), ["create a"]);
+    project
+}
+
+#[test]
+fn refused_create_and_delete_are_not_retried() {
+    let project = applied(&[]);
+    project.write("main.tf", &thing("a", &fault(&project, "create")));
+    assert_fails_once(&project);
+    project.write("main.tf", &thing("a", &fault(&project, "delete")));
+    assert_applies(&project, &[], &["create a"]);
+    project.write("main.tf", "");
+    assert_fails_once(&project);
+    assert_eq!(project.cloud.names(), ["a"]);
+}
+
+#[test]
+fn tainted_object_is_kept_once_its_taint_is_cleared() {
+    let project = with_tainted_object();
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete,create"]);
+    project.ok(&["resource", "mark", ROOT, "rehearsal_thing.a", "--healthy"]);
+    project.apply();
+    let changes = project.cloud.take_changes();
+    assert!(changes.iter().all(|it| it == "update a"), "{changes:?}");
+    project.assert_no_changes();
+}
+
+#[test]
+fn tainted_object_is_deleted_with_its_block() {
+    let project = with_tainted_object();
+    project.write("main.tf", &thing("b", ""));
+    assert_applies(&project, &[], &["delete a", "create b"]);
+}
