@@ -4,6 +4,7 @@
 //! A member stops when it encounters an unknown command, so a new command may only be proposed once
 //! the cluster's feature level supports it. See [`CommandKind::since`].
 
+pub(crate) mod action_set;
 mod change;
 mod consent;
 mod engine;

@@ -17,6 +17,7 @@ mod permit;
 mod stack;
 
 pub use crate::action::Action;
+pub use crate::command::action_set::ActionSet;
 pub use anneal_collections::{SharedDefault, Sparse};
 pub use audit::AuditRow;
 pub use cluster::ClusterRow;
@@ -27,7 +28,7 @@ pub use consent::{
 pub use desired::{DesiredExtras, DesiredRow};
 pub(crate) use engine::is_plugin_type;
 pub use engine::{EngineRow, HOSTED, ID_SUFFIX_SEPARATOR, LeaseState};
-pub use permit::{ActionSet, Grant, GrantSource, StackPermits};
+pub use permit::{Grant, GrantSource, StackPermits};
 pub use stack::{
     Deadline, DeletedStackRow, LastAction, PendingStep, SettleCursor, Snapshot, StackActionResult,
     StackRow, StopReason, UnsettleCursor,

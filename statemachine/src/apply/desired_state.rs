@@ -82,6 +82,7 @@ impl ApplyContext<'_> {
         }
         let is_submission = consent == ConsentScope::Submission && self.infers_consent();
         let grant = self.pending_grant(id);
+        let was_stateless = self.state.resource(id).settled && !needs_grant(self.state, id);
         let current = self.state.resource(id).current;
         let has_object = |current| self.state.instance(current).row.seen_present;
         let had_no_object = needs_grant(self.state, id)
@@ -129,6 +130,9 @@ impl ApplyContext<'_> {
         }
         if is_changed || reveals_changes {
             self.grant_for_revision(id, consent, grant);
+        } else if was_stateless && self.state.resource(id).row.grant.is_some() {
+            // The grant of a finished change was kept only because it permitted nothing.
+            self.finish_grant(id, self.index - 1);
         }
         if reveals_changes {
             self.force_update(id);

@@ -1,9 +1,8 @@
 //! The form in which an applied plan enters the log, for templates and Terraform configurations
 //! alike.
 
-use crate::command::PlannedStep;
+use crate::command::{PlannedStep, action_set::ActionSet};
 use crate::id::{InstanceId, Text};
-use crate::row::ActionSet;
 
 /// An applied plan. Replaces all unused permits of its stack.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

@@ -73,7 +73,12 @@ impl Resource<'_> {
         }
         object.guard = before.map(|_| self.replace_guard(&planned.config, UPDATE_FAILED));
         let left = self.to_object(&object).map_err(after_effect)?;
-        Err(Failure::left_behind(class, left, message).without_retry())
+        let failure = Failure::left_behind(class, left, message);
+        // A template retries a failed update as often as the error's class allows.
+        Err(match before.is_none() || self.is_hcl {
+            true => failure.without_retry(),
+            false => failure,
+        })
     }
 
     /// Succeeds only if the provider confirms that the object is gone.
@@ -83,7 +88,11 @@ impl Resource<'_> {
     ) -> Result<(), Failure> {
         if let Some(error) = error_summary(&response.diagnostics) {
             let message = format!("{}: {error}", self.provider());
-            return Err(Failure::unknown_outcome(classify_error(&error), message).without_retry());
+            let failure = Failure::unknown_outcome(classify_error(&error), message);
+            return Err(match self.is_hcl {
+                true => failure.without_retry(),
+                false => failure,
+            });
         }
         let state = self.read_wire(response.new_state.as_ref());
         if state.map_err(after_effect)?.is_null() {
