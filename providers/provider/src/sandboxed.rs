@@ -120,6 +120,10 @@ impl Provider for SandboxedProvider {
         check
     }
 
+    fn untaint(&self, private: bytes::Bytes) -> bytes::Bytes {
+        self.inner.untaint(private)
+    }
+
     fn is_same_place(&self, previous: &Value, now: &Value) -> bool {
         self.inner.is_same_place(previous, now)
     }

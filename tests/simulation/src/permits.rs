@@ -209,10 +209,12 @@ impl InstanceCheck<'_> {
                 }
                 self.coverage.record("a create is permitted");
             }
-            Action::Update if after.may_modify(new.resource) && after.is_desired(new.resource) => {
-                if !self.ledger.may_update(&resource.name) {
-                    return self.fail("every update that may change its object has a permit");
-                }
+            Action::Update
+                if after.may_modify(new.resource)
+                    && after.is_desired(new.resource)
+                    && !self.ledger.may_update(&resource.name) =>
+            {
+                return self.fail("every update that may change its object has a permit");
             }
             _ => {}
         }
