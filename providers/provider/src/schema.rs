@@ -354,6 +354,12 @@ impl TypeSchema {
                 .is_some_and(|name| is_enabled(name).unwrap_or(false))
     }
 
+    /// Returns `true` if a create with these properties may take over an existing object.
+    pub fn may_adopt(&self, properties: &Values) -> bool {
+        self.source.is_none()
+            && crate::read_values::boolean(properties, "adopt", false).unwrap_or(false)
+    }
+
     /// Returns the schema of the property `name`.
     pub fn property(&self, name: &str) -> Option<&PropertySchema> {
         self.properties

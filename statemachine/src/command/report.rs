@@ -49,6 +49,8 @@ pub struct ReportedObject {
     /// Set if the object exists but is unhealthy. The resource has then not reached its desired
     /// state.
     pub unhealthy: bool,
+    /// Set if the create may have taken over an existing object.
+    pub may_be_adopted: bool,
     /// A note for the user about an otherwise successful action.
     pub remark: Option<Text>,
     /// Set if the action is not complete until the resource receives a signal. Only types without

@@ -23,6 +23,7 @@ impl ApplyContext<'_> {
     /// resource changed and must be re-evaluated.
     pub(crate) fn update_current_instance(&mut self, id: ResourceId) -> bool {
         self.repair_pending_drift(id)
+            || self.clear_refused_deletion(id)
             || self.move_renamed(id)
             || self.resolve_missing(id)
             || self.forget_absent(id)
@@ -30,6 +31,23 @@ impl ApplyContext<'_> {
             || (self.dependents_notified(id)
                 && (self.restore_deposed(id) || self.replace_on_type_change(id)))
             || self.hold_create(id)
+    }
+
+    /// Clears the failure of a refused deletion once the instance is needed again.
+    fn clear_refused_deletion(&mut self, id: ResourceId) -> bool {
+        let Some(current) = self.state.resource(id).current else {
+            return false;
+        };
+        let instance = self.state.instance(current);
+        let is_outdated = instance.retry_state.is_some()
+            && instance.row.is_present()
+            && self.state.wanted(current)
+            && self.state.has(Feature::Permits)
+            && !self.loading;
+        if is_outdated {
+            self.clear_retry_state(RetrySubject::Instance(current));
+        }
+        is_outdated
     }
 
     /// Adds an instance without an object to a resource that has no permit to create one. An

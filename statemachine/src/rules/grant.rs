@@ -374,7 +374,11 @@ impl ApplyContext<'_> {
             }
             HoldReason::Creation => self.grant(owner, ActionSet::CREATE | ActionSet::UPDATE),
             HoldReason::Update { .. } => self.grant(owner, ActionSet::UPDATE),
-            HoldReason::Missing => self.recreate(id),
+            HoldReason::Missing => {
+                // The new id results from drift, so a pending edit must not replace the dependents.
+                self.record_drift(owner);
+                self.recreate(id);
+            }
             HoldReason::MassVanish | HoldReason::RecurringDrift | HoldReason::Protected => {}
         }
     }

@@ -382,10 +382,14 @@ fn check_deletion_irreversible(
     if !old.delete_begun || new.delete_begun {
         return Ok(());
     }
+    let had_no_effect = |result: &ActionResult| match result {
+        ActionResult::Failed(failure) => failure.before_effect,
+        result => matches!(result, ActionResult::Declined { .. }),
+    };
     let declined = match &command.kind {
-        CommandKind::Report { items } => items.iter().any(|item| {
-            item.instance == id && matches!(item.result, ActionResult::Declined { .. })
-        }),
+        CommandKind::Report { items } => items
+            .iter()
+            .any(|item| item.instance == id && had_no_effect(&item.result)),
         _ => false,
     };
     let first = old.assignment.as_ref().is_some_and(|a| a.first_delete);

@@ -1,5 +1,6 @@
 //! Integration tests of the `anneal` command.
 
+mod adoption;
 mod authorship;
 mod canned;
 mod configuration;

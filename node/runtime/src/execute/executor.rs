@@ -225,6 +225,7 @@ impl Executor {
         let is_edit = request
             .is_replaced_for_edit(&self.replica, &ctx, &response)
             .await;
+        let may_adopt = request.may_adopt();
         let mut result = self.finish_step(
             request,
             response,
@@ -232,6 +233,9 @@ impl Executor {
             progress.take_physical_id().as_deref(),
         );
         adjust_result(&mut result);
+        if may_adopt {
+            super::import::mark_as_adopted(&mut result);
+        }
         if let ActionResult::NeedsReplace {
             is_repair,
             is_requested,

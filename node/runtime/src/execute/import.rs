@@ -5,7 +5,7 @@ use anneal_provider::{
     ImportRequest, LookUpRequest, PlanRequest, PlannedAction, Prior, PropertyPath, Provider,
     TypeSchema, Values, shown_id,
 };
-use anneal_statemachine::command::ActionResult;
+use anneal_statemachine::command::{ActionResult, ProbeResult};
 use anneal_statemachine::row::Action;
 use bytes::Bytes;
 
@@ -16,6 +16,16 @@ use super::preflight::ActionSnapshot;
 /// The value stored in place of an imported object's properties until its first successful update.
 /// All releases interpret JSON `null` as "properties unknown".
 pub(super) const NO_PROPERTIES: &[u8] = b"null";
+
+/// Marks the reported object as one that may be older than its instance.
+pub(super) fn mark_as_adopted(result: &mut ActionResult) {
+    if let ActionResult::Done(object)
+    | ActionResult::Probed(ProbeResult::MatchesTarget(object) | ProbeResult::Differs(object)) =
+        result
+    {
+        object.may_be_adopted = true;
+    }
+}
 
 /// Builds the result of a successful import.
 ///

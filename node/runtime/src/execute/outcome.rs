@@ -301,6 +301,7 @@ fn reported_object(
         properties: used.properties,
         inputs: used.inputs,
         unhealthy: false,
+        may_be_adopted: false,
         remark: None,
         signal_wait: None,
     }

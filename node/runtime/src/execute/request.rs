@@ -468,6 +468,14 @@ impl ProviderRequest {
         schema.is_some_and(|schema| schema.is_safe_to_cancel(&self.properties))
     }
 
+    /// Returns whether the action is a create, or a probe of a create, that may adopt an object.
+    pub(super) fn may_adopt(&self) -> bool {
+        let assignment = &self.snapshot.assignment;
+        let schema = self.registry.schema(&self.definition.type_name);
+        assignment.lost_action.unwrap_or(assignment.action) == Action::Create
+            && schema.is_some_and(|schema| schema.may_adopt(&self.properties))
+    }
+
     /// Builds the context that is passed to the provider.
     pub(crate) fn context(
         &self,

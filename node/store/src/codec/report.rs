@@ -234,6 +234,7 @@ fn reported_object(done: &ReportedObject) -> proto::Done {
             })
             .collect(),
         unhealthy: done.unhealthy,
+        may_be_adopted: done.may_be_adopted,
         remark: parts::optional_text(&done.remark),
         waits: done.signal_wait.map(|waits| proto::Waits {
             longest_ms: waits.timeout_ms,
@@ -265,6 +266,7 @@ fn read_reported_object(done: proto::Done) -> Result<ReportedObject, DecodeError
             .map(input)
             .collect::<Result<_, DecodeError>>()?,
         unhealthy: done.unhealthy,
+        may_be_adopted: done.may_be_adopted,
         remark: parts::read_optional_text(done.remark),
         signal_wait: done.waits.map(|waits| SignalWait {
             timeout_ms: waits.longest_ms,

@@ -523,6 +523,7 @@ fn done() -> ReportedObject {
             digest: digest(7),
         }],
         unhealthy: true,
+        may_be_adopted: false,
         remark: None,
         signal_wait: None,
     }

@@ -252,6 +252,9 @@ impl ApplyContext<'_> {
             let owner = self.state.instance(id).row.resource;
             self.end_import(owner);
         }
+        if done.may_be_adopted && !self.state.instance(id).row.seen_present {
+            self.set_imported(id, true);
+        }
         let healthy = !done.unhealthy;
         let now_s = self.wall_s();
         self.edit(id, |row| {

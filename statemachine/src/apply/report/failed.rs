@@ -4,6 +4,7 @@ use crate::command::{ErrorClass, Failure};
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
+use crate::level::Feature;
 use crate::message::Message;
 use crate::permit::needs_grant;
 use crate::row::{Action, AssignmentRow, ObservedState};
@@ -52,12 +53,28 @@ impl ApplyContext<'_> {
             (Action::Create, false) => self.taint(id, failure.physical_id.is_some()),
             (Action::Update, true) => self.set_requires(id, assignment.requires_before.clone()),
             (Action::Update, false) => self.edit(id, |row| row.fingerprint = None),
-            (Action::Delete | Action::Probe, _) => {}
+            (Action::Delete, true) => self.on_delete_refused(id, assignment),
+            (Action::Delete, false) | (Action::Probe, _) => {}
         }
-        if assignment.action == Action::Delete {
+        if assignment.action == Action::Delete && !self.state.wanted(id) {
             self.count_failure(RetrySubject::Instance(id), to_failed_attempt(&failure));
         } else if counts {
             self.count_apply_failure(owner, to_failed_attempt(&failure));
+        }
+    }
+
+    /// Treats an object as intact if no call has begun to delete it, so that declaring its resource
+    /// again keeps the object. In a Terraform configuration, the next plan makes that decision.
+    fn on_delete_refused(&mut self, id: InstanceId, assignment: &AssignmentRow) {
+        let owner = self.state.instance(id).row.resource;
+        let stack = &self.state.stack(self.state.resource(owner).row.stack).row;
+        if assignment.first_delete && self.state.has(Feature::Permits) && !stack.is_configuration()
+        {
+            self.edit(id, |row| {
+                row.delete_begun = false;
+                row.effect = None;
+            });
+            self.reattach_requirers(id, &assignment.detached);
         }
     }
 

@@ -364,6 +364,7 @@ pub fn reported_object(
         properties: Some(Bytes::from(format!("{content:?}"))),
         inputs,
         unhealthy,
+        may_be_adopted: false,
         remark: None,
         signal_wait: None,
     }

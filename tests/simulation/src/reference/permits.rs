@@ -80,12 +80,19 @@ impl ReferenceModel<'_> {
         (row.tainted || row.consent.failed_create) && !row.consent.is_imported
     }
 
+    fn is_shielded(&self, instance: InstanceId) -> bool {
+        let id = self.instances[&instance].resource;
+        let loses_data = self.holds_data(instance)
+            && !self.is_failed_create(instance)
+            && !self.is_removed_and_retained(id);
+        self.is_protected_itself(id) || (self.is_protected(id) && loses_data)
+    }
+
     fn may_destroy(&self, instance: InstanceId, actions: ActionSet) -> bool {
         let id = self.instances[&instance].resource;
         let (holds_data, is_leftover) =
             (self.holds_data(instance), self.is_failed_create(instance));
-        let loses_data = holds_data && !is_leftover && !self.is_removed_and_retained(id);
-        if self.is_protected_itself(id) || (self.is_protected(id) && loses_data) {
+        if self.is_shielded(instance) {
             return false;
         }
         let is_repairing = self.grant(id).is_some_and(|grant| {
@@ -111,6 +118,9 @@ impl ReferenceModel<'_> {
 
     pub(super) fn has_delete_permit(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
+        if self.is_shielded(instance) {
+            return false;
+        }
         if row.role != Role::Current {
             return !row.consent.is_missing;
         }
@@ -125,7 +135,9 @@ impl ReferenceModel<'_> {
         let row = self.instances[&instance];
         let id = row.resource;
         if row.role != Role::Current || self.in_flight(instance) {
-            return false;
+            return self.is_idle_and_present(instance)
+                && !row.consent.is_missing
+                && self.is_shielded(instance);
         }
         match row.observed {
             ObservedState::Unknown => false,
