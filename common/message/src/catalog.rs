@@ -397,8 +397,8 @@ messages! {
         );
         /// A protected object is due for deletion, which no approval allows.
         DeletionProtected = "deletion_protected" => (
-            "the object is protected and will not be deleted; declare the resource to keep the \
-             object, or declare it without protection and then remove it"
+            "the object is protected and will not be deleted; to keep using it, restore its \
+             declaration; to delete it, first turn off the protection"
         );
         /// No engine accepts work, although no member is drained.
         EnginesStopped { stack: Text } = "engines_stopped" => (

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::Arc;
 
 use anneal_provider::{
-    Aim, CallContext, Failure, FailureClass, ObjectState, Observed, Prior, Values,
+    Aim, Applied, CallContext, Failure, FailureClass, ObjectState, Observed, Prior, Values,
 };
 use async_trait::async_trait;
 use prost::Message as _;
@@ -28,6 +28,10 @@ pub(crate) use journal::remove_unneeded;
 /// A wildcard for [`ReplaceGuard::request`]: automatic replacement stays blocked even if the
 /// configuration or the provider changes.
 const EVERY_REQUEST: &str = "*";
+
+/// The [`ReplaceGuard::request`] of an object whose deletion was interrupted after its destroy-time
+/// provisioners had started.
+const DESTROY_REQUEST: &str = "destroy";
 
 /// The point in an object's lifecycle at which a provisioner runs.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -158,6 +162,7 @@ impl<'a> Provisioning<'a> {
         prior: Prior<'_>,
         secret_attributes: &[String],
     ) -> Result<(), Failure> {
+        journal::write(ctx, Progress::Started).await?;
         let none = Values::new();
         let result = self.run(ctx, prior.attributes.unwrap_or(&none), secret_attributes);
         result
@@ -219,6 +224,43 @@ pub(crate) fn taint(observed: &mut Observed, cause: String) -> Result<(), Failur
         (stored.is_tainted, stored.guard) = (true, Some(ReplaceGuard { request, cause }));
         found.made.private = stored.encode_to_vec().into();
         found.as_aimed = false;
+    }
+    Ok(())
+}
+
+/// Marks a probed object if the interrupted delete had started its destroy-time provisioners.
+pub(crate) async fn mark_interrupted_delete(
+    ctx: &CallContext,
+    observed: &mut Observed,
+) -> Result<(), Failure> {
+    match observed {
+        Observed::Present(found) if journal::read(ctx).await?.is_some() => {
+            let (request, cause) = (DESTROY_REQUEST.to_owned(), String::new());
+            set_guard(&mut found.made, Some(ReplaceGuard { request, cause }))
+        }
+        _ => Ok(()),
+    }
+}
+
+/// Returns whether [`mark_interrupted_delete`] has marked the object.
+pub(crate) fn was_delete_interrupted(prior: Prior<'_>) -> Result<bool, Failure> {
+    let guard = StoredObject::from_private(prior.private)?.and_then(|stored| stored.guard);
+    Ok(guard.is_some_and(|guard| guard.request == DESTROY_REQUEST))
+}
+
+/// Fails the retry of an interrupted delete, which would run the provisioners a second time. Removes
+/// the object's mark, so that the next apply runs them.
+pub(crate) fn end_interrupted_delete(mut object: ObjectState) -> Result<Applied, Failure> {
+    set_guard(&mut object, None)?;
+    let message = "the deletion was interrupted after a destroy provisioner had started. To run the \
+                   provisioner again and delete the object, apply again";
+    Err(Failure::left_behind(FailureClass::Permanent, object, message).without_retry())
+}
+
+fn set_guard(object: &mut ObjectState, guard: Option<ReplaceGuard>) -> Result<(), Failure> {
+    if let Some(mut stored) = StoredObject::from_private(&object.private)? {
+        stored.guard = guard;
+        object.private = stored.encode_to_vec().into();
     }
     Ok(())
 }

@@ -57,9 +57,16 @@ pub(crate) fn is_approved(state: &State, id: InstanceId) -> bool {
     // caused this change, so require the approval to be no older than the stack's latest drift.
     let is_overtaken =
         || approved_at < stack.drifted_at && automatic_trigger(state, row.resource).is_some();
-    let is_live = approved_at > stack.converged_at && approved_at >= stack.planned_at;
-    (is_live && (is_removed || !(is_used_up || is_overtaken())))
+    (has_approval(state, id) && (is_removed || !(is_used_up || is_overtaken())))
         || row.drift == Some(ReportedDrift::Replaced)
+}
+
+/// Returns whether the instance has an approval that is newer than its stack's last convergence,
+/// and no older than its last plan.
+pub(crate) fn has_approval(state: &State, id: InstanceId) -> bool {
+    let row = &state.instance(id).row;
+    let (stack, approved_at) = (stack_consent(state, row.resource), row.consent.approved_at);
+    approved_at > stack.converged_at && approved_at >= stack.planned_at
 }
 
 /// Returns whether the replacement of a current instance may start.

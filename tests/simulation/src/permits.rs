@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use anneal_statemachine::command::{
     ActionResult, Change, CommandKind, PlanItem, ProbeResult, ReportItem,
 };
-use anneal_statemachine::id::{InstanceId, RequestId, StackId};
+use anneal_statemachine::id::{InstanceId, RequestId, RetrySubject, StackId};
 use anneal_statemachine::row::{Action, InstanceRow, ObservedState, Role};
 
 use crate::consent::ledger::{Item, items};
@@ -229,6 +229,12 @@ impl InstanceCheck<'_> {
     ) -> Result<(), Violation> {
         let (before, after) = (self.entry.before, self.entry.after);
         let is_deleted = new.delete_begun && !old.delete_begun;
+        let has_failed = before
+            .retry_state(RetrySubject::Instance(self.id))
+            .is_some();
+        if has_failed && old.delete_begun && !new.delete_begun {
+            self.coverage.record("a failed deletion is undone");
+        }
         if new.consent.is_missing && new.role != Role::Current {
             return match is_deleted {
                 true => self.fail("a missing object is never deleted"),

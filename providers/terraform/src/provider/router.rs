@@ -120,6 +120,20 @@ impl Provider for Router {
             }
             ApplyRequest::Delete { prior, .. } => {
                 if let Some(provisioning) = Provisioning::for_delete(runner, ctx, prior)? {
+                    if provision::was_delete_interrupted(prior)? {
+                        let aim = None;
+                        let read = ReadRequest {
+                            type_name,
+                            prior,
+                            aim,
+                        };
+                        return match self.read(ctx, read).await? {
+                            Observed::Present(found) => {
+                                provision::end_interrupted_delete(found.made)
+                            }
+                            Observed::Absent { .. } => Ok(Applied::Gone),
+                        };
+                    }
                     let secret = match is_builtin(&ctx.config) {
                         true => Vec::new(),
                         false => self.plugins.secret_attributes(ctx, type_name).await?,
@@ -156,10 +170,17 @@ impl Provider for Router {
     }
 
     async fn look(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
-        match request.aim.filter(|aim| aim.action == ActionKind::Create) {
-            Some(aim) => self.probe_create(ctx, request, aim).await,
-            None => self.route(&ctx.config).look(ctx, request).await,
+        if let Some(aim) = request.aim.filter(|aim| aim.action == ActionKind::Create) {
+            return self.probe_create(ctx, request, aim).await;
         }
+        let mut observed = self.route(&ctx.config).look(ctx, request).await?;
+        if request
+            .aim
+            .is_some_and(|aim| aim.action == ActionKind::Delete)
+        {
+            provision::mark_interrupted_delete(ctx, &mut observed).await?;
+        }
+        Ok(observed)
     }
 
     async fn left_by_another_cluster(

@@ -2,7 +2,8 @@
 //!
 //! If the create fails or its result is lost, the next probe reads the record to decide whether the
 //! object is tainted. Each record is the file `terraform/provisioners/KEY` in the host directory,
-//! where `KEY` is the create's idempotency key.
+//! where `KEY` is the create's idempotency key. A delete records only that its provisioners have
+//! started, so that they are not repeated.
 
 use std::fs::{self, DirBuilder, File};
 use std::io::{self, Write as _};
@@ -38,7 +39,7 @@ fn failure(ctx: &CallContext, error: &dyn std::fmt::Display) -> Failure {
     Failure::unknown_outcome(FailureClass::Transient, message)
 }
 
-/// Durably writes `progress` to the progress file of this create call, replacing the previous
+/// Durably writes `progress` to the progress file of this call, replacing the previous
 /// content.
 pub(super) async fn write(ctx: &CallContext, progress: Progress) -> Result<(), Failure> {
     let plain = serde_json::to_vec(&progress).map_err(|error| failure(ctx, &error))?;
@@ -60,7 +61,7 @@ pub(super) async fn write(ctx: &CallContext, progress: Progress) -> Result<(), F
     written.map_err(|error| failure(ctx, &error))
 }
 
-/// Reads how far the provisioners of this create call got. Returns `None` if no provisioner has
+/// Reads how far the provisioners of this call got. Returns `None` if no provisioner has
 /// started on this host.
 pub(super) async fn read(ctx: &CallContext) -> Result<Option<Progress>, Failure> {
     let relative = relative_path(ctx);

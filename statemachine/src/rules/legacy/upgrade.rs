@@ -2,7 +2,9 @@
 
 use crate::context::ApplyContext;
 use crate::id::{ResourceId, StackId};
-use crate::permit::legacy::{is_approved, may_delete, origin_permits, pending_origin};
+use crate::permit::legacy::{
+    has_approval, is_approved, may_delete, origin_permits, pending_origin,
+};
 use crate::row::{ActionSet, Grant, GrantSource, Origin};
 use crate::state::State;
 
@@ -16,7 +18,8 @@ fn equivalent_grant(state: &State, id: ResourceId, index: u64) -> Option<Grant> 
     let actions = if resource.definition().is_none() {
         ActionSet::DELETE.when(is_deleted)
     } else if resource.settled {
-        ActionSet::DELETE.when(is_approved)
+        // A plan may have approved the deletion of a member whose group has not shrunk yet.
+        ActionSet::DELETE.when(resource.current.is_some_and(|it| has_approval(state, it)))
     } else {
         let is_tainted = (resource.current).is_some_and(|it| state.instance(it).row.tainted);
         let may_replace = is_approved || is_deleted || origin_permits(state, id, origin);
