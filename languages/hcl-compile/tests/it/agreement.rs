@@ -180,16 +180,20 @@ fn differences(setup: &Setup, plan: &Plan) -> Vec<String> {
 }
 
 /// Plans and compiles the configuration twice: before and after an apply. Asserts that the compiled
-/// values match the plan each time, and that both compilations are identical.
+/// values match the plan each time, and that the compilations differ only in data sources, whose
+/// definitions include any result that the plan has read.
 fn check(setup: &Setup) {
     let plans = [State::default(), setup.apply()].map(|state| setup.plan(&state));
     for plan in &plans {
         let found = differences(setup, plan);
         assert!(found.is_empty(), "{}", found.join("\n"));
     }
-    let [before, after] = plans
-        .each_ref()
-        .map(|plan| compile_plan(setup, plan, &options()));
+    let [before, after] = plans.each_ref().map(|plan| {
+        let mut compilation = compile_plan(setup, plan, &options());
+        let resources = &mut compilation.compiled.resources;
+        resources.retain(|it| !it.name.starts_with("data."));
+        compilation
+    });
     assert!(before == after, "the apply changed the definitions");
 }
 
