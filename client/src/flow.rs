@@ -208,10 +208,14 @@ impl FlowHandle {
         if stack.settled_revision == stack.revision || stack.action == "rollback" {
             return Ok(false);
         }
+        let (mut to, base) = (None, Some(stack.revision));
         if stack.counts.is_some_and(|counts| counts.in_flight > 0) {
             self.interrupt_steps().await?;
+            // If the interrupted steps completed the run, the default target is the run itself.
+            if self.status().await?.settled_revision == stack.revision {
+                to = Some(stack.settled_revision);
+            }
         }
-        let (to, base) = (None, Some(stack.revision));
         self.client
             .rollback(&RequestId::fresh(), &self.stack, to, base)
             .await?;

@@ -150,5 +150,13 @@ pub(crate) fn automatic_trigger(state: &State, id: ResourceId) -> Option<Resourc
     }
     let grant = effective_grant(state, id, 1)?;
     let mut inputs = changed_inputs(state, id, Origin::Automatic, inherits_after(state, id));
-    is_pending_repair(grant).then(|| inputs.next().unwrap_or(id))
+    let expired_at = state
+        .stack(state.resource(id).row.stack)
+        .row
+        .permits
+        .expired_at;
+    // A grant that the upgrade created stands for changes that the earlier rules recorded.
+    let converted =
+        || legacy::automatic_trigger(state, id).filter(|_| grant.index() == expired_at + 1);
+    is_pending_repair(grant).then(|| inputs.next().or_else(converted).unwrap_or(id))
 }

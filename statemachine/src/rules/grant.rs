@@ -82,6 +82,11 @@ impl ApplyContext<'_> {
         if !self.state.has(Feature::Permits) {
             return self.expire_consent(id);
         }
+        if self.state.stack(id).row.cancelling {
+            // The last call finished although it was cancelled. The change can still be undone.
+            self.edit_stack(id).permits.expired_at = self.index;
+            return;
+        }
         self.reset_permits(id, self.index, self.state.stack(id).row.revision);
     }
 

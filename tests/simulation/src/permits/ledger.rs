@@ -519,7 +519,10 @@ impl Ledger {
             *self = Ledger {
                 declared: std::mem::take(&mut self.declared),
                 missing: std::mem::take(&mut self.missing),
-                spared: model.instances_of_stack(stack).collect(),
+                spared: match model.stacks[&stack].cancelling {
+                    true => std::mem::take(&mut self.spared),
+                    false => model.instances_of_stack(stack).collect(),
+                },
                 ..Ledger::new(stack)
             };
         }
