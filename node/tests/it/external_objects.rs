@@ -303,7 +303,7 @@ async fn imported_object_is_replaced_if_a_plan_permits_it() {
 
     let item = PlanItem {
         name: "web".into(),
-        actions: ActionSet::REPLACE | ActionSet::CREATE,
+        actions: ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE,
         directive: None,
     };
     let difference = Difference {

@@ -8,7 +8,7 @@ use crate::command::{Approval, Consent, ConsentScope, DeletionPolicy, Difference
 use crate::context::ApplyContext;
 use crate::digest::Digest;
 use crate::event::EventKind;
-use crate::id::{InstanceId, ResourceId, Revision, StackId};
+use crate::id::{InstanceId, ResourceId, Revision, StackId, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::outcome::{HoldReason, Outcome, Rejection};
@@ -21,6 +21,11 @@ use crate::row::{ActionSet, Cause, Grant, GrantSource, Origin};
 use crate::rules::cascade::cascade_source;
 use crate::rules::hold::hold_reason;
 use crate::state::State;
+
+/// The resource that the Python package declares while a flow's program may still add steps.
+const OPEN_FLOW_MARKER: &str = "anneal:open";
+/// The author of the revisions in which the Python package expands a `map` step.
+const FLOW_MAP_AUTHOR: &str = "anneal:map";
 
 /// Returns whether the change that a rollback undoes has deleted, or may still delete, an object
 /// that the resource had before that change.
@@ -65,15 +70,29 @@ impl ApplyContext<'_> {
         }
         let is_by_user = difference.is_user_submission() && self.action != StackAction::Expand;
         let last_instance = InstanceId(self.state.cluster.last_instance);
+        let starts_change = is_rollback || (is_by_user && !self.continues_flow_run(id));
         let row = self.edit_stack(id);
         row.permits.renews_failed = is_by_user && difference.consent == Consent::Submission;
         if difference.consent == Consent::Rollback {
             row.permits.is_undoing = true;
-        } else if is_by_user || is_rollback {
+        } else if starts_change {
             row.permits.is_undoing = false;
             row.permits.undo_to = row.revision;
             row.permits.last_earlier_instance = last_instance;
         }
+    }
+
+    /// Returns whether a revision adds steps to the current run of a Python flow. The revisions of
+    /// one run are one change, and are undone together.
+    fn continues_flow_run(&self, id: StackId) -> bool {
+        let stack = self.state.stack(id);
+        let marker = stack.names.get(&Text::from(OPEN_FLOW_MARKER));
+        let is_open = marker.is_some_and(|it| self.state.resource(*it).definition().is_some());
+        let is_by_map = (self.author.as_deref()).is_some_and(|it| it.contains(FLOW_MAP_AUTHOR));
+        let row = &stack.row;
+        let has_ended =
+            row.stop.is_some() || row.paused || row.permits.is_undoing || stack.counts.failed > 0;
+        (is_open || is_by_map) && !has_ended
     }
 
     /// Voids the stack's unused grants once it has converged, so that they cannot permit an

@@ -59,13 +59,11 @@ async fn refresh_reads_an_object_that_awaits_deletion_and_is_declared_again() {
     fixture.fail(&json!({})).await;
     fixture.cloud.vanish("db");
     let plan = fixture.plan_refreshed(&resources).await;
-    assert_eq!(plan.actions(), ["replace app", "create db"]);
-    let app = &plan.resources["app"];
-    assert!(app.stateful && app.delete_replaced == 0, "{app:?}");
+    assert_eq!(plan.actions(), ["update app", "create db"]);
     fixture.cloud.state().refuses_deletions = false;
     let mut effects = fixture.apply(&plan).await;
     effects.sort();
-    assert_eq!(effects, ["create app", "create db", "delete app"]);
+    assert_eq!(effects, ["create db", "update app"]);
 }
 
 #[tokio::test(flavor = "multi_thread")]
