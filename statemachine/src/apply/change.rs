@@ -126,8 +126,9 @@ impl ApplyContext<'_> {
         self.limit_rollback(&mut difference, cause);
         let consent = std::mem::take(&mut difference.consent);
         let is_queued = self.state.stack(id).has_pending_changes();
+        let is_new_apply = consent.is_configuration() && !self.joins_running_apply(id, &consent);
         let has_actions = consent.actions().is_some_and(|actions| actions.count() > 0)
-            || (!consent.plan_items().is_empty() && (consent.is_configuration() || is_queued));
+            || (!consent.plan_items().is_empty() && (is_new_apply || is_queued));
         // Do not create a revision if the submission changes nothing. A plan with explicit actions
         // always gets a revision, which prevents the same plan from being applied twice.
         if difference == Difference::default()
@@ -148,6 +149,20 @@ impl ApplyContext<'_> {
         }
         self.apply_or_queue_imports(id, std::mem::take(&mut difference.imports));
         Ok(false)
+    }
+
+    /// Returns whether a plan only repeats the work of an apply that is still running. A revision
+    /// for such a plan would needlessly supersede that apply.
+    fn joins_running_apply(&self, id: StackId, consent: &Consent) -> bool {
+        let Consent::Permits(plan) = consent else {
+            return false;
+        };
+        let stack = self.state.stack(id);
+        let is_running = !stack.converged && !stack.row.paused && stack.counts.failed == 0;
+        let mut steps = plan.configuration.iter();
+        is_running
+            && steps.all(|it| it.order.is_empty() && it.skip.is_empty())
+            && plan.items.iter().all(|item| item.directive.is_none())
     }
 
     /// Handles a submission that does not change the stack, and clears the stack's failures. No
