@@ -60,15 +60,17 @@ fn tainted_object_is_deleted_with_its_block() {
 fn destroy_provisioner_is_not_repeated_after_an_interrupted_delete() {
     let project = applied(&[]);
     let crash = fault(&project, "delete").replace("fail_before", "crash_before");
-    let provisioner = "provisioner \"local-exec\" {\nwhen = destroy\ncommand = \"echo >> log\"\n}";
+    let command = format!("echo >> {}", project.path("../log").display());
+    let provisioner =
+        format!("provisioner \"local-exec\" {{\nwhen = destroy\ncommand = {command:?}\n}}");
     project.write("main.tf", &thing("a", &format!("{crash}\n{provisioner}")));
     project.apply();
     let error = project.fails(&["destroy", "--yes"]);
     assert!(error.contains("the deletion was interrupted"), "{error}");
-    assert_eq!(project.read("log"), "\n");
+    assert_eq!(project.read("../log"), "\n");
 
     clear_fault(&project);
     project.destroy();
-    assert_eq!(project.read("log"), "\n\n");
+    assert_eq!(project.read("../log"), "\n\n");
     assert_eq!(project.cloud.names(), [""; 0]);
 }
