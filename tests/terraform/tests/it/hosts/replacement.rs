@@ -95,16 +95,11 @@ fn unchanged_attribute_does_not_replace_dependents_during_replacement() {
 #[test]
 fn protected_dependent_blocks_deletion_of_dependencies() {
     let fixture = MultiHostFixture::new(1, &[]);
-    // Add `protect: true` to `box` in the same change that forces its replacement. The submission
-    // is accepted, because only existing protection is checked at that point. The new protection
-    // must still block the deletion.
+    // Add `protect: true` to `box` in the same change that forces its replacement.
     prepare_replacement(&fixture, "");
     declare(&fixture, "there", "protect: true,");
-    assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);
-    fixture.wait_for_output(
-        &["stack", "explain", "stack"],
-        &["its dependent box cannot be"],
-    );
+    let rejected = fixture.anneal().run(&["up", "stack.yaml"]).err;
+    assert!(rejected.contains("resource box is protected"), "{rejected}");
     assert_eq!(fixture.deleted(), [""; 0]);
 }
 
@@ -132,11 +127,8 @@ fn protected_dependent_blocks_create_first_replacement() {
     prepare_replacement(&fixture, "replacement_policy: create_first,");
     let options = "protect: true, replacement_policy: create_first,";
     declare(&fixture, "there", options);
-    assert_ne!(fixture.anneal().run(&["up", "stack.yaml"]).code, 0);
-    fixture.wait_for_output(
-        &["stack", "explain", "stack"],
-        &["its dependent box cannot be"],
-    );
+    let rejected = fixture.anneal().run(&["up", "stack.yaml"]).err;
+    assert!(rejected.contains("resource box is protected"), "{rejected}");
     assert_eq!((fixture.created().len(), fixture.deleted().len()), (5, 0));
 }
 
