@@ -24,6 +24,8 @@ pub struct ConfigurationRequest {
 pub struct ConfigurationPlan {
     /// The change counts, the warnings and the plan id.
     pub summary: v1::PreviewSummary,
+    /// The resources that the plan changes, and those that have drifted. Secrets are masked.
+    pub resources: Vec<v1::PreviewResource>,
     /// The plan as text or, with [`v1::Configuration::terraform_json`], as Terraform's JSON.
     pub document: Bytes,
     /// Opaque data that is needed to apply the plan. May contain secrets.
@@ -79,10 +81,15 @@ impl Client {
     ) -> Result<ConfigurationPlan, Error> {
         let header = request.header(&RequestId::fresh(), &self.by);
         let mut preview = self.send_preview(&header, &request.documents()).await?;
-        let (mut document, mut record) = (Vec::new(), Vec::new());
+        let (mut resources, mut document, mut record) = (Vec::new(), Vec::new(), Vec::new());
         while let Some(item) = (preview.items.message().await).map_err(|it| stream_error(&it))? {
-            let Some(Item::Document(part)) = item.item else {
-                continue;
+            let part = match item.item {
+                Some(Item::Document(part)) => part,
+                Some(Item::Resource(resource)) => {
+                    resources.push(resource);
+                    continue;
+                }
+                _ => continue,
             };
             match part.kind() {
                 plan_document::Kind::Text | plan_document::Kind::TerraformJson => {
@@ -94,6 +101,7 @@ impl Client {
         }
         Ok(ConfigurationPlan {
             summary: preview.summary,
+            resources,
             document: document.into(),
             record: record.into(),
         })

@@ -149,33 +149,3 @@ pub(crate) fn cutoff_fingerprint(cutoff_ms: u64) -> Digest {
     time.copy_from_slice(&cutoff_ms.to_be_bytes());
     Digest(bytes)
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn roles_are_ordered_and_round_trip_through_names() {
-        assert!(Role::Viewer < Role::Operator && Role::Operator < Role::Admin);
-        assert!(Role::ALL.is_sorted());
-        for role in Role::ALL {
-            assert_eq!(Role::from_name(role.as_str()), Some(role));
-        }
-        assert_eq!(Role::from_name("Admin"), None);
-    }
-
-    #[test]
-    fn grant_displays_role_and_namespace() {
-        let role = Role::Operator;
-        let everywhere = Grant {
-            role,
-            namespace: None,
-        };
-        let web = Grant {
-            role,
-            namespace: Some("web".into()),
-        };
-        assert_eq!(everywhere.to_string(), "operator");
-        assert_eq!(web.to_string(), "operator/web");
-    }
-}

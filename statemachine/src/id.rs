@@ -152,21 +152,3 @@ pub enum RetrySubject {
     /// Failures to probe or delete an instance.
     Instance(InstanceId),
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn request_ids_expose_and_sort_by_creation_time() {
-        let early = RequestId([
-            0x01, 0x8b, 0xcf, 0xe5, 0x68, 0, 0x70, 0xff, 0, 0, 0, 0, 0, 0, 0, 9,
-        ]);
-        let late = RequestId([
-            0x01, 0x8b, 0xcf, 0xe5, 0x68, 1, 0x70, 0, 0, 0, 0, 0, 0, 0, 0, 1,
-        ]);
-        assert_eq!(early.wall_ms(), 0x018b_cfe5_6800);
-        assert!(early < late);
-        assert_eq!(early.to_string(), "018bcfe5-6800-70ff-0000-000000000009");
-    }
-}

@@ -83,11 +83,13 @@ impl Permit<Depose> {
 
 impl Permit<Delete> {
     /// Permits deleting an obsolete instance. An instance that is deposed, or whose deletion has
-    /// begun, used its grant at that time, so only protection can still stop the deletion.
+    /// begun, used its grant at that time, so only protection or a targeted plan can still stop it.
     pub(crate) fn to_delete(state: &State, id: InstanceId) -> Option<Self> {
         let row = &state.instance(id).row;
         let is_permitted = if !state.has(Feature::Permits) {
             legacy::may_delete(state, id)
+        } else if state.is_deletion_postponed(id) {
+            false
         } else if !row.is_current() || row.delete_begun {
             (row.is_current() || !row.consent.is_missing) && !is_shielded(state, id)
         } else if state.resource(row.resource).definition().is_none() {

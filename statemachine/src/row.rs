@@ -175,6 +175,8 @@ pub struct ResourceExtras {
     pub automatic: AutomaticChanges,
     /// The resource's recent drift repairs, if any.
     pub repairs: Option<Box<RepairStreak>>,
+    /// The [`PlanItem::result`] of the last plan, until the resource settles or is submitted again.
+    pub planned_result: Option<Box<Bytes>>,
 }
 
 sparse_fields!(ResourceRow.extras: ResourceExtras);
@@ -194,6 +196,7 @@ impl SharedDefault for ResourceExtras {
                     is_recreating: false,
                 },
                 repairs: None,
+                planned_result: None,
             }
         }
     }

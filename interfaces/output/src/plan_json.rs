@@ -30,6 +30,8 @@ pub struct Plan {
     may_delete: u64,
     drifted: u64,
     unknown_groups: Vec<String>,
+    /// The blocks of a Terraform configuration that only a later plan can cover.
+    deferred: Vec<String>,
     refreshed: bool,
     /// Time at which Anneal last read the objects that this plan does not change. Null if the time
     /// is unknown, or if the plan itself read every object (`refreshed`).
@@ -63,6 +65,7 @@ impl Plan {
             may_delete: summary.may_delete,
             drifted: summary.drifted,
             unknown_groups: summary.unknown_groups,
+            deferred: summary.deferred,
             refreshed: summary.refreshed,
             observed_at: has_time.then(|| text::time(summary.observed_ms)),
         }

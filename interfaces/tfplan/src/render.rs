@@ -18,6 +18,7 @@ use std::io::{self, Write};
 
 use anneal_hcl_plan::{Action, CheckKind, CheckStatus, DeposedObject, Plan, ResourceChange};
 
+pub use self::resource::cause;
 use crate::deposed;
 use diff::Diff;
 use printer::{Printer, Symbol};

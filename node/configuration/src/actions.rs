@@ -17,7 +17,7 @@ use base64::engine::general_purpose::STANDARD;
 use bytes::Bytes;
 
 use crate::applied::members_equal;
-use crate::stored::{Stored, applied_provider};
+use crate::stored::{Stored, applied_provider, managed_address};
 
 /// Plans a deletion for each instance whose create has not finished and whose resource is no longer
 /// declared. Such an instance is not in the prior state, but may have an object by the time the
@@ -64,6 +64,23 @@ pub(crate) fn add_unfinished_deletions(
     if plan.resources.len() > count {
         plan.resources.sort_by(|a, b| a.address.cmp(&b.address));
     }
+}
+
+/// Returns the instances that an earlier apply has yet to delete, and that `plan` does not cover.
+pub(crate) fn untargeted_deletions(plan: &Plan, stored: &Stored<'_>) -> BTreeSet<u64> {
+    let planned = plan.resources.iter().map(|it| plan.stored_address(it));
+    let planned: BTreeSet<_> = planned.collect();
+    let instances = stored.stack.instances.iter();
+    let obsolete =
+        instances.filter(|it| it.is_deposed || !stored.stack.declared.contains(&it.name));
+    let untargeted = obsolete.filter(|instance| {
+        managed_address(&instance.name).is_some_and(|address| {
+            !instance.private.is_empty()
+                && !planned.contains(&address)
+                && !plan.covers_instance(&address)
+        })
+    });
+    untargeted.map(|instance| instance.id).collect()
 }
 
 /// Returns the planned actions on managed resources. Set `imports_all` if the prior state comes

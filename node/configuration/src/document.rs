@@ -1,5 +1,6 @@
 //! Renders a plan for the user, both as a summary of change counts and as a full document.
 
+use std::collections::BTreeSet;
 use std::io::Write as _;
 
 use anneal_hcl_config::InputValues;
@@ -12,9 +13,10 @@ use anneal_tfplan::{json, render};
 
 use crate::stored::managed_address;
 
-/// Returns the replaced objects that still await their deletion.
-pub(crate) fn deposed(stack: &StoredStack) -> Vec<DeposedObject> {
-    let instances = stack.instances.iter().filter(|it| it.is_deposed);
+/// Returns the replaced objects that still await their deletion, except for those in `postponed`.
+pub(crate) fn deposed(stack: &StoredStack, postponed: &BTreeSet<u64>) -> Vec<DeposedObject> {
+    let instances = stack.instances.iter();
+    let instances = instances.filter(|it| it.is_deposed && !postponed.contains(&it.id));
     let objects = instances.filter_map(|instance| {
         Some(DeposedObject {
             address: managed_address(&instance.name)?,

@@ -22,6 +22,7 @@ mod pin;
 mod problems;
 mod record;
 mod remote_state;
+mod resources;
 mod run;
 mod state_file;
 mod state_import;

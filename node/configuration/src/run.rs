@@ -22,10 +22,10 @@ use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
 use anneal_planner::configuration::{
     Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
 };
+use anneal_planner::plan::id_of;
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
 use anneal_terraform::FileAccess;
-use prost::Message as _;
 use serde_json::Value as Json;
 
 use self::changes::Changes;
@@ -38,7 +38,7 @@ use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
 use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
-use crate::{document, load, lost_creates, namespace, state_import};
+use crate::{actions, document, load, lost_creates, namespace, resources, state_import};
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
                                every object.\nTo read them all, pass -refresh=true.";
@@ -100,17 +100,17 @@ impl Run<'_> {
         let earlier = repeated.as_ref().or(reviewed);
         let mut record = Record::begin(self.request, earlier, is_directory_lost);
         let root = &self.directory.plan_root;
-        let host = self.host(record.time);
+        let host = self.host(record.run.time);
         let loaded = load::load(root, &self.files, self.configuration, &host, diagnostics);
         let loaded = loaded.ok_or_else(Diagnostics::new)?;
         let lock_file = read_lock_file(&self.files, root).ok();
-        record.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
+        record.plan.inputs = record::digest_inputs(self.request, &loaded, lock_file.as_deref());
+        if let Some(reviewed) = reviewed {
+            let checked = record.plan.check_inputs(&reviewed.plan);
+            checked.map_err(SubmitError::from)?;
+        }
         let ephemeral = late::ephemeral_variables(&loaded);
         record.set_ephemeral_variables(&ephemeral, reviewed)?;
-        if reviewed.is_some_and(|reviewed| reviewed.inputs != record.inputs) {
-            let reason = "the configuration, its variables or its options have changed";
-            return Err(record::stale(reason).into());
-        }
 
         let (state, plugins, programs) = self.start(&loaded.config, &host, stored)?;
         diagnostics.extend_from_slice(plugins.warnings());
@@ -125,7 +125,7 @@ impl Run<'_> {
             host: &host,
             sources: &sources,
             copies: self.directory.copies(),
-            reviewed: earlier.map_or(progress, |it| &it.data_sources),
+            reviewed: earlier.map_or(progress, |it| &it.run.data_sources),
             results: RefCell::default(),
         };
         let context = self.context(&loaded.config, &recorder, &host);
@@ -143,7 +143,7 @@ impl Run<'_> {
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
-        record.files = host.digests();
+        record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut())
             .and_then(|it| self.store_late(&session, &plan, &record, &ephemeral, it));
@@ -151,15 +151,15 @@ impl Run<'_> {
             let values = &mut changes.compiled.as_mut()?.parameters;
             sources.store(values, !changes.retained.is_empty())
         });
-        record.sources = sources.digest(&record.seed());
-        record.files = host.digests();
-        record.data_sources = recorder.results.take();
+        record.run.sources = sources.digest(&record.seed());
+        record.run.files = host.digests();
+        record.run.data_sources = recorder.results.take();
         // If planning has to be retried, the next attempt reuses the data source results in
         // `reads`. Pass no results if there were warnings, because only a real read reports the
         // warnings again.
         let reads = match has_warnings {
             true => &no_results,
-            false => &record.data_sources,
+            false => &record.run.data_sources,
         };
         let unchanged =
             match self.check_interiors(&session, (&plan, changes.as_ref()), &record, reads) {
@@ -170,7 +170,7 @@ impl Run<'_> {
             record.set_changes(&plan, &changes.instances, stored, reviewed);
         }
 
-        let mut document = Vec::new();
+        let (mut document, mut resources) = (Vec::new(), Vec::new());
         if let Some(reviewed) = reviewed {
             self.approve(&plan, &record, reviewed)?;
             self.stage_directory(changes.as_mut())?;
@@ -183,6 +183,7 @@ impl Run<'_> {
             notes.extend(sources_note.clone());
             notes.extend(
                 record
+                    .run
                     .trusts_observations
                     .then(|| NO_REFRESH_NOTE.to_owned()),
             );
@@ -195,11 +196,19 @@ impl Run<'_> {
                 omits_instances,
                 &notes,
             )?;
+            resources = match &changes {
+                Some(changes) => resources::list(&plan, &changes.instances),
+                None => {
+                    let imports_all = self.request.terraform_state.is_some();
+                    resources::list(&plan, &actions::managed(&plan, stored, imports_all)?)
+                }
+            };
         }
         budget::spend(0).map_err(|exhausted| Diagnostic::error(exhausted.to_string()))?;
         let mut finished = self.finish(&plan, changes, &record, document);
         finished.summary.has_changes |= sources_note.is_some();
         finished.unchanged_modules = unchanged;
+        finished.resources = resources;
         Ok(Attempt::Complete(finished))
     }
 
@@ -281,7 +290,7 @@ impl Run<'_> {
             destroy: self.configuration.destroy,
             skip_refresh: self.configuration.skip_refresh,
             allow_deferral: !self.configuration.destroy,
-            applied: record.trusts_observations.then(applied),
+            applied: record.run.trusts_observations.then(applied),
             omitted: self.omitted(),
             ..Options::default()
         })
@@ -290,9 +299,7 @@ impl Run<'_> {
     /// Checks that the plan computed for the apply still matches the plan that the user reviewed. A
     /// state file import must also leave all objects unchanged, unless `accept_changes` is set.
     fn approve(&self, plan: &Plan, record: &Record, reviewed: &Record) -> Result<(), Failure> {
-        if let Some(reason) = record.difference(reviewed) {
-            return Err(record::stale(&reason).into());
-        }
+        record.check(reviewed)?;
         if self.request.terraform_state.is_some() && !self.configuration.accept_changes {
             state_import::check_unchanged(plan)?;
         }
@@ -336,15 +343,16 @@ impl Run<'_> {
         record: &Record,
         document: Vec<u8>,
     ) -> ConfigurationPlan {
-        let encoded = changes.as_ref().map(|_| record.encode_to_vec());
+        let encoded = changes.as_ref().map(|_| record.encode());
         let plan_id = match self.request.purpose {
-            Purpose::Preview => encoded.as_deref().map(record::plan_id),
-            Purpose::Apply { record } => Some(record::plan_id(record)),
+            Purpose::Preview => encoded.as_deref().map(id_of),
+            Purpose::Apply { record } => Some(id_of(record)),
         };
         let (stack, destroy) = (self.request.stack, self.configuration.destroy);
         let deletes_stack = destroy && self.configuration.targets.is_empty();
         let changes_stack = stack.map_or(!destroy, |it| !it.is_converged || deletes_stack);
-        let refreshed = !self.configuration.skip_refresh && !record.trusts_observations;
+        let changes_stack = changes_stack || !plan.deposed.is_empty();
+        let refreshed = !self.configuration.skip_refresh && !record.run.trusts_observations;
         let observed_ms = stack.and_then(|it| it.observed_ms).filter(|_| !refreshed);
         let changes = changes.unwrap_or_default();
         let mut summary = v1::PreviewSummary {
@@ -367,6 +375,8 @@ impl Run<'_> {
             compiled: changes.compiled,
             retained: changes.retained,
             instances: changes.instances,
+            postponed: changes.postponed,
+            resources: Vec::new(),
             blocks: changes.blocks,
             unchanged_modules: Vec::new(),
             new_host,

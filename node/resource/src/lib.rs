@@ -13,6 +13,7 @@ pub mod external_read;
 pub mod ignore;
 pub mod mask;
 pub mod parameters;
+pub mod planned_result;
 pub mod sandbox;
 pub mod secrets;
 pub mod tokens;

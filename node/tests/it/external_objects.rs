@@ -301,11 +301,10 @@ async fn imported_object_is_replaced_if_a_plan_permits_it() {
     let stack = try_submit(&member, "s", &text, header).await.unwrap();
     until_failed(&member, stack).await;
 
-    let item = PlanItem {
-        name: "web".into(),
-        actions: ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE,
-        directive: None,
-    };
+    let item = PlanItem::new(
+        "web",
+        ActionSet::REPLACE | ActionSet::CREATE | ActionSet::UPDATE,
+    );
     let difference = Difference {
         consent: Consent::Permits(Box::new(Plan {
             items: vec![item],

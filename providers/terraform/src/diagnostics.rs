@@ -19,6 +19,15 @@ const RATE_LIMIT_ERRORS: [&str; 8] = [
     "requestlimitexceeded",
 ];
 
+/// Fragments of the errors that common APIs return for a name that is taken, in lower case and
+/// without separators.
+const NAME_CONFLICT_ERRORS: [&str; 4] = [
+    "alreadyexist",
+    "alreadyinuse",
+    "alreadytaken",
+    "alreadybeentaken",
+];
+
 /// HTTP status codes that indicate rejected credentials.
 const AUTHENTICATION_STATUSES: [&str; 2] = ["401", "403"];
 /// Fragments of the errors that common APIs return for expired or rejected credentials, in lower
@@ -55,9 +64,18 @@ pub(crate) fn is_authentication_error(message: &str) -> bool {
     let has_status = message.split_whitespace().any(|word| {
         AUTHENTICATION_STATUSES.contains(&word.trim_matches(|it: char| !it.is_alphanumeric()))
     });
+    has_status || contains_any(message, &AUTHENTICATION_ERRORS)
+}
+
+/// Returns `true` if a provider's error message says that another object has the requested name.
+pub(crate) fn is_name_conflict(message: &str) -> bool {
+    contains_any(message, &NAME_CONFLICT_ERRORS)
+}
+
+fn contains_any(message: &str, fragments: &[&str]) -> bool {
     let mut compact = message.to_lowercase();
     compact.retain(char::is_alphanumeric);
-    has_status || AUTHENTICATION_ERRORS.iter().any(|it| compact.contains(it))
+    fragments.iter().any(|fragment| compact.contains(fragment))
 }
 
 /// Returns the diagnostics that are not warnings.

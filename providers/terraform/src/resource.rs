@@ -369,8 +369,7 @@ impl Resource<'_> {
         self.validate(&config).await?;
         let planned = self.plan(None, config).await?;
         let response = self.apply(key, &planned).await?;
-        self.apply_result(key, None, &planned, &response)
-            .map(Applied::Done)
+        self.create_result(key, &planned, &response)
     }
 
     pub(crate) async fn update(

@@ -269,6 +269,9 @@ impl ApplyContext<'_> {
         }
         let (empty, declared) = (Difference::default(), DeclaredCounts::default());
         let revision = self.revise(id, &empty, RevisionCause::Declared, declared);
+        if self.state.has(Feature::Permits) && self.state.stack(id).row.is_configuration() {
+            self.set_plan(id, &[], &[]);
+        }
         let row = self.edit_stack(id);
         row.deleting = true;
         row.abandoning = abandon;

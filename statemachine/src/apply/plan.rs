@@ -9,6 +9,7 @@ use crate::outcome::Rejection;
 use crate::permit::{Evidence, Permit, live_grant};
 use crate::row::{ActionSet, Grant, GrantSource, ObservedState, PendingStep};
 use crate::rules::hold::hold_reason;
+use bytes::Bytes;
 use std::ops::Bound::{Excluded, Unbounded};
 
 impl ApplyContext<'_> {
@@ -81,11 +82,22 @@ impl ApplyContext<'_> {
         let earlier = live_grant(self.state, id).filter(is_same_plan);
         let actions = earlier.map_or(ActionSet::NONE, Grant::actions) | item.actions;
         self.set_grant(id, Some(Grant::new(GrantSource::Plan, actions, self.index)));
+        if let Some(result) = &item.result {
+            self.set_planned_result(id, Some(result.clone()));
+        }
         if let Some((instance, directive)) = item.directive
             && self.belongs_to(instance, stack)
             && self.state.instance(instance).row.is_present()
         {
             self.apply_directive(instance, directive);
+        }
+    }
+
+    pub(crate) fn set_planned_result(&mut self, id: ResourceId, result: Option<Bytes>) {
+        if self.state.resource(id).row.planned_result.as_deref() != result.as_ref() {
+            let extras = &mut self.state.resource_mut(id).row.extras;
+            extras.edit(|extras| extras.planned_result = result.map(Box::new));
+            self.touch_resource(id);
         }
     }
 

@@ -3,6 +3,7 @@
 
 use crate::command::{PlannedStep, action_set::ActionSet};
 use crate::id::{InstanceId, Text};
+use bytes::Bytes;
 
 /// An applied plan. Replaces all unused permits of its stack.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -21,6 +22,21 @@ pub struct PlanItem {
     pub actions: ActionSet,
     /// Work that does not follow from the definitions.
     pub directive: Option<(InstanceId, Directive)>,
+    /// What the plan read from a read-only resource, encoded. The resource's update stores this
+    /// result instead of reading again.
+    pub result: Option<Bytes>,
+}
+
+impl PlanItem {
+    /// Creates an item that only permits `actions`.
+    pub fn new(name: impl Into<Text>, actions: ActionSet) -> Self {
+        Self {
+            name: name.into(),
+            actions,
+            directive: None,
+            result: None,
+        }
+    }
 }
 
 /// An instruction of a plan for an existing instance.

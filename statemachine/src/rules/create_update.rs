@@ -75,7 +75,7 @@ pub(crate) fn apply_readiness(
 pub(crate) fn obsolete_name_holder(state: &State, id: ResourceId) -> Option<InstanceId> {
     let holder = state.resource(id).retry_state.as_ref()?.holder?;
     let instance = state.instances.get(&holder)?;
-    instance.unwanted.then_some(holder)
+    (instance.unwanted || state.is_deletion_postponed(holder)).then_some(holder)
 }
 
 /// Returns the reason to wait if the current instance has a running action or must be probed first.

@@ -36,7 +36,7 @@ pub(crate) fn delete_readiness(
             engine: flight.engine,
         });
     }
-    if state.wanted(id) || !instance.row.is_present() {
+    if state.wanted(id) || !instance.row.is_present() || state.is_deletion_postponed(id) {
         return Readiness::Idle;
     }
     if let Some(reason) = hold_reason(state, id) {

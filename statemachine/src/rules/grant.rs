@@ -322,9 +322,8 @@ impl ApplyContext<'_> {
         let Some(grant) = effective_grant(self.state, id, through) else {
             return;
         };
-        // An unused grant of a stateless resource permits nothing, so avoid rewriting its row.
-        let is_automatic = matches!(grant.source(), GrantSource::Repair | GrantSource::Rollback);
-        let matters = is_automatic || needs_grant(self.state, id);
+        // A submission's grant for a stateless resource permits nothing, so avoid rewriting the row.
+        let matters = grant.source() != GrantSource::Submission || needs_grant(self.state, id);
         if matters && grant.is_pending() && grant.index() <= through {
             let is_kept = grant.source() == GrantSource::Plan && grant.allows(ActionSet::DELETE);
             let actions = ActionSet::DELETE.when(is_kept);

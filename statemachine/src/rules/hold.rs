@@ -30,7 +30,7 @@ pub(crate) fn hold_reason(state: &State, id: InstanceId) -> Option<HoldReason> {
         let is_held = Permit::to_create(state, row.resource).is_none() && !has_ended();
         return is_held.then_some(HoldReason::Creation);
     }
-    if !row.is_present() {
+    if !row.is_present() || state.is_deletion_postponed(id) {
         return None;
     }
     let name = |resource: ResourceId| state.resource(resource).row.name.clone();

@@ -94,6 +94,7 @@ impl ApplyContext<'_> {
         let pending = passed
             .into_iter()
             .fold(hooks.unwrap_or_default(), Hooks::without);
+        self.set_planned_result(id, None);
         self.force_update_if_configured(id, consent);
         self.set_hooks(id, pending, None);
         self.wake_removed_contents(id);

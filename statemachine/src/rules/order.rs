@@ -17,6 +17,7 @@
 use crate::command::{PlannedStep, StepActions};
 use crate::context::ApplyContext;
 use crate::id::{InstanceId, ResourceId, StackId, Text};
+use crate::level::Feature;
 use crate::outcome::WaitReason;
 use crate::row::{AppliedPlan, ReportedDrift};
 use crate::rules::cascade::{is_irreplaceable, is_never_deleted};
@@ -128,10 +129,15 @@ impl ApplyContext<'_> {
         self.wake_steps(id, 0..count);
         let before = before.iter().flat_map(|before| &before.skipped);
         for instance in before.filter(|it| plan.skipped.binary_search(it).is_err()) {
-            if let Some(instance) = self.state.instances.get(instance)
-                && instance.row.is_current()
-            {
-                self.unsettle(instance.row.resource);
+            let Some(instance) = self.state.instances.get(instance) else {
+                continue;
+            };
+            let owner = instance.row.resource;
+            if instance.row.is_current() {
+                self.unsettle(owner);
+            }
+            if self.state.has(Feature::Permits) {
+                self.enqueue(owner);
             }
         }
         for instance in &plan.skipped {

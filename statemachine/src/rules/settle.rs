@@ -41,6 +41,7 @@ impl ApplyContext<'_> {
         self.set_cascade_replace(current, false);
         if self.state.has(Feature::Permits) {
             self.finish_grant(id, self.index);
+            self.set_planned_result(id, None);
         } else {
             self.finish_automatic_changes(id, self.index);
         }

@@ -24,7 +24,8 @@ impl ApplyContext<'_> {
         let instances: Vec<_> = self.state.instances_of(id).collect();
         for instance in instances {
             self.update_cascade(instance);
-            let unwanted = !self.state.wanted(instance);
+            let unwanted =
+                !self.state.wanted(instance) && !self.state.is_deletion_postponed(instance);
             self.count_unwanted(instance, unwanted);
             self.update_deletion_step(instance);
             self.inherit_cascade_grant(instance);

@@ -227,6 +227,13 @@ impl State {
             && self.has(crate::level::Feature::Permits)
     }
 
+    /// Returns whether the instance is obsolete, but stays until a plan covers its deletion.
+    pub(crate) fn is_deletion_postponed(&self, id: InstanceId) -> bool {
+        !self.wanted_unless_cascaded(id)
+            && self.instance(id).row.is_present()
+            && self.is_left_alone(id)
+    }
+
     /// Returns all instances of a resource, starting with the current instance.
     pub(crate) fn instances_of(&self, id: ResourceId) -> impl Iterator<Item = InstanceId> {
         let resource = self.resource(id);

@@ -42,6 +42,8 @@ pub struct ResourceView<'s> {
     pub fallback_reason: Option<&'s Text>,
     /// An existing object to import instead of creating a new object.
     pub import: Option<&'s ExistingObject>,
+    /// What the applied plan read from a read-only resource that has yet to store the result.
+    pub planned_result: Option<&'s bytes::Bytes>,
     /// The hook at which the resource is waiting.
     pub at_hook: Option<Hook>,
 }
@@ -87,6 +89,7 @@ impl StateMachine {
                 .fallback()
                 .and_then(|previous| previous.failure.as_ref()),
             import: resource.row.import.as_deref(),
+            planned_result: resource.row.planned_result.as_deref(),
             at_hook: resource
                 .row
                 .hooks

@@ -2,8 +2,10 @@
 
 mod digests;
 mod lease_model;
+mod levels;
 mod many_dependents;
 mod member;
+mod names;
 mod pending_changes;
 mod records;
 mod simulation;

@@ -204,7 +204,7 @@ fn compare_stack(
         .instances
         .keys()
         .filter(in_stack)
-        .filter(|i| model.is_obsolete(**i))
+        .filter(|i| model.is_obsolete(**i) && !model.is_deletion_postponed(**i))
         .count() as u64;
     if (view.running, view.unwanted) != (running, unwanted) {
         let text = format!(

@@ -66,7 +66,8 @@ fn outcome(change: &ResourceChange) -> &'static str {
     }
 }
 
-fn cause(reason: ActionReason) -> Option<&'static str> {
+/// Explains `reason` in a phrase, unless the changed attributes explain the action.
+pub fn cause(reason: ActionReason) -> Option<&'static str> {
     Some(match reason {
         // No cause is needed, because the responsible attributes are labeled "forces replacement".
         ActionReason::ReplaceBecauseCannotUpdate => return None,

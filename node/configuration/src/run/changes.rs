@@ -21,6 +21,7 @@ pub(super) struct Changes {
     pub(super) compiled: Option<Compiled>,
     pub(super) retained: BTreeSet<String>,
     pub(super) instances: Vec<PlannedInstance>,
+    pub(super) postponed: BTreeSet<u64>,
     pub(super) blocks: BlockGraph,
     pub(super) deferred_outputs: BTreeSet<String>,
     pub(super) interiors: BTreeMap<ModuleInstance, [u8; 32]>,
@@ -75,7 +76,7 @@ impl Run<'_> {
         if options.host.is_none()
             && self.directory.copies().is_some()
             && !self.configuration.destroy
-            && !record.files.is_empty()
+            && !record.run.files.is_empty()
             && late::is_needed(
                 &compilation.compiled.parameters,
                 &stored.stack.parameters,
@@ -97,8 +98,12 @@ impl Run<'_> {
         let resources = compiled.resources.iter();
         let declared: BTreeSet<_> = resources.map(|resource| &*resource.name).collect();
         let survives = |name: &str| declared.contains(name) || retained.contains(name);
+        let mut postponed = BTreeSet::new();
+        if !self.configuration.targets.is_empty() && stored.stack.can_postpone_deletions {
+            postponed = actions::untargeted_deletions(plan, stored);
+        }
         actions::add_unfinished_deletions(plan, stored, context.providers, survives);
-        plan.deposed = document::deposed(stored.stack);
+        plan.deposed = document::deposed(stored.stack, &postponed);
         let mut instances = actions::managed(plan, stored, imports_all)?;
         actions::retain_renames(&mut compiled, &instances);
         instances.extend(actions::outdated_data_sources(plan, stored, &compiled));
@@ -107,6 +112,7 @@ impl Run<'_> {
             compiled: Some(compiled),
             retained,
             instances,
+            postponed,
             deferred_outputs,
             interiors,
             is_pinned: options.host.is_some(),
@@ -198,7 +204,7 @@ impl Run<'_> {
             directory: directory.unwrap_or_else(|| "/".to_owned()),
             host,
             lock_file: session.lock_file.clone(),
-            time: record.time,
+            time: record.run.time,
             seed: record.seed(),
             omitted_providers: self.omitted_providers(),
             declared,

@@ -121,7 +121,7 @@ impl<'a> Run<'a> {
         if self.request.incremental.is_none() {
             return Ok(Vec::new());
         }
-        let changes = changes.filter(|it| record.trusts_observations && is_regular(plan, it));
+        let changes = changes.filter(|it| record.run.trusts_observations && is_regular(plan, it));
         let current = changes.and_then(|changes| {
             let compiled = changes.compiled.as_ref()?;
             Some((changes, compiled, self.environment(session, compiled)))

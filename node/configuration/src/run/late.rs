@@ -42,12 +42,12 @@ impl Run<'_> {
             apply: unfinished.map_or_else(fresh, |earlier| earlier.apply),
             continues: !plan.deferred.is_empty(),
             member: self.late.map_or(0, LateInputs::member_id),
-            variables: record.ephemeral_variables.iter().cloned().collect(),
+            variables: record.run.ephemeral_variables.iter().cloned().collect(),
             secret_variables: from_secrets.map(|(name, _)| name.to_string()).collect(),
             directory: self.directory.apply_root.clone(),
             cwd: session.context.cwd.to_owned(),
             workspace: session.context.workspace.to_owned(),
-            time: record.time,
+            time: record.run.time,
             modules: modules
                 .map(|it| (it.key, (it.directory, it.package)))
                 .collect(),

@@ -4,6 +4,7 @@
 use std::collections::{HashMap, HashSet};
 
 use anneal_statemachine::{
+    StateMachine,
     command::{
         Definition, Difference, MAX_PLANNED_ACTIONS, PlannedActions, ReplacementPolicy, StepActions,
     },
@@ -93,6 +94,7 @@ pub(super) fn planned_actions(
     let restored_updates = actions.restore.iter().filter(|id| redefined.contains(id));
     actions.update.extend(restored_updates);
     actions.skip = skipped(replica, stack, plan);
+    (actions.skip).extend(plan.postponed.iter().copied().map(InstanceId));
     if !plan.blocks.by_name.is_empty() {
         let blocks = blocks::collect(replica, stack, plan, &removed, &created_first);
         actions.order = order::steps(blocks);
@@ -101,8 +103,8 @@ pub(super) fn planned_actions(
     Ok(actions)
 }
 
-/// Returns the instances that are being deleted, although the new plan expects to keep their
-/// objects. These deletions must be cancelled.
+/// Returns the instances that are being deleted, although the new plan keeps their objects or leaves
+/// their resources out. These deletions must be cancelled.
 fn restored(
     replica: &Replica,
     stack: &StoredStack,
@@ -113,7 +115,8 @@ fn restored(
     let planned: HashMap<u64, _> = planned.filter_map(|it| Some((it.instance?, it))).collect();
     let is_used = |stored: &&StoredInstance| match planned.get(&stored.id) {
         Some(planned) => !ends_instance(planned),
-        None => is_declared(&stored.name) && !plan.retained.contains(&stored.name),
+        None if plan.retained.contains(&stored.name) => stack.can_postpone_deletions,
+        None => is_declared(&stored.name),
     };
     let is_restorable = |id: &InstanceId| {
         replica.read(|state| (state.instance(*id)).is_some_and(|it| it.row.is_restorable_by_plan()))
@@ -221,11 +224,8 @@ fn compare(
     )
 }
 
-/// Rejects a targeted plan if an object outside its targets has an unfinished deletion. Applying
-/// the plan would resume that deletion without showing it, even if the configuration declares the
-/// object again.
-///
-/// Deposed objects are exempt, because every plan lists them regardless of its targets.
+/// Rejects a targeted plan that would continue a deletion outside its targets, or that would wait
+/// forever for a postponed deletion.
 pub(super) fn check_unfinished_deletions_are_targeted(
     replica: &Replica,
     stack: &StoredStack,
@@ -238,12 +238,26 @@ pub(super) fn check_unfinished_deletions_are_targeted(
     let is_targeted = |name: &str| {
         !plan.retained.contains(name) && (set.contains(name) || stack.declared.contains(name))
     };
+    let destroyed = (plan.instances.iter()).filter(|it| {
+        matches!(
+            it.action,
+            InstanceAction::Delete | InstanceAction::Replace { .. }
+        )
+    });
+    let destroyed: HashSet<u64> = destroyed.filter_map(|it| it.instance).collect();
+    let uses_destroyed = |state: &StateMachine, id| {
+        let instance = state.instance(InstanceId(id));
+        instance.is_some_and(|it| it.row.requires.iter().any(|id| destroyed.contains(&id.0)))
+    };
     let omitted = stack.instances.iter().find(|it| {
+        if plan.postponed.contains(&it.id) {
+            return replica.read(|state| uses_destroyed(state, it.id));
+        }
         it.awaits_deletion
             && !(it.is_deposed || planned.contains(&it.id) || is_targeted(&it.name))
             && replica.read(|state| {
                 let is_withdrawn = plan.retained.contains(&it.name)
-                    && retained::can_withdraw_replacement(state, it);
+                    && retained::can_withdraw_replacement(state, stack, it);
                 !is_withdrawn && state.is_stateful(InstanceId(it.id))
             })
     });

@@ -54,7 +54,8 @@ pub(super) fn collect(
             for stored in page {
                 let id = InstanceId(stored.id);
                 let is_deleted = deleted.contains(&id);
-                collector.add_stored(state, stored, is_deleted);
+                let is_deposed = stored.is_deposed && !plan.postponed.contains(&stored.id);
+                collector.add_stored(state, stored, is_deleted, is_deposed);
                 let survives = |id| !deleted.contains(&id) && !replaced.contains(&id);
                 collector.blocks[collector.by_instance[&stored.id]].is_in_use |=
                     is_deleted && state.dependent_instances(id).any(survives);
@@ -104,9 +105,15 @@ impl<'a> Collector<'a> {
         }
     }
 
-    /// Records the dependencies of `stored` in its block. If the instance is deposed or
-    /// `is_deleted` is set, also records that the instance must be deleted.
-    fn add_stored(&mut self, state: &StateMachine, stored: &StoredInstance, is_deleted: bool) {
+    /// Records the dependencies of `stored` in its block. If `is_deleted` or `is_deposed` is
+    /// set, also records that the instance must be deleted.
+    fn add_stored(
+        &mut self,
+        state: &StateMachine,
+        stored: &StoredInstance,
+        is_deleted: bool,
+        is_deposed: bool,
+    ) {
         let Some(instance) = state.instance(InstanceId(stored.id)) else {
             return;
         };
@@ -122,7 +129,7 @@ impl<'a> Collector<'a> {
             _ if !self.graph.by_name.contains_key(&stored.name) => return,
             _ if is_deleted && creates_first => &mut block.removed_last,
             _ if is_deleted => &mut block.removed,
-            _ if !stored.is_deposed => return,
+            _ if !is_deposed => return,
             Role::Deposed {
                 before_successor: false,
                 ..

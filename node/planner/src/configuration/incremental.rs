@@ -149,7 +149,9 @@ impl ConfigurationSources<'_> {
             plan_id: String::new(),
             ..it.plan.summary.clone()
         };
-        let part = if fast.plan.document != full.plan.document {
+        let part = if fast.plan.document != full.plan.document
+            || fast.plan.resources != full.plan.resources
+        {
             "text"
         } else if summary(fast) != summary(&full) {
             "summary"

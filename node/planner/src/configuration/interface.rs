@@ -154,6 +154,8 @@ pub struct StoredStack {
     pub revision: u64,
     pub is_deleting: bool,
     pub is_converged: bool,
+    /// Whether the cluster supports [`ConfigurationPlan::postponed`].
+    pub can_postpone_deletions: bool,
     /// Whether the current revision has never converged. Unlike `is_converged`, this field ignores
     /// drift repairs.
     pub is_applying: bool,
@@ -232,6 +234,8 @@ pub struct ConfigurationPlan {
     pub retained: BTreeSet<String>,
     /// The instances that the plan changes or renames, and those that have drifted.
     pub instances: Vec<PlannedInstance>,
+    /// The [`StoredInstance::id`]s of the pending deletions that are outside the plan's targets.
+    pub postponed: BTreeSet<u64>,
     pub blocks: BlockGraph,
     /// The modules in which this plan found no changes. These are candidates for the next plan to
     /// skip. A module qualifies only if its stored definitions also match the newly compiled
@@ -243,6 +247,8 @@ pub struct ConfigurationPlan {
     /// The plan's summary. Only the action counts, `plan_id`, `has_changes`, `deferred`,
     /// `refreshed` and the warnings are filled in.
     pub summary: v1::PreviewSummary,
+    /// The planned actions as shown in a preview.
+    pub resources: Vec<v1::PreviewResource>,
     /// The plan as rendered for a preview, in text or JSON format.
     pub document: Vec<u8>,
     /// The planned actions and data source results, encoded. Passed back in [`Purpose::Apply`], so

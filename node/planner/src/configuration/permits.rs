@@ -8,22 +8,22 @@ use anneal_statemachine::{
     row::ActionSet,
 };
 
-use super::{InstanceAction, PlannedInstance, StoredInstance};
+use super::{ConfigurationPlan, InstanceAction, PlannedInstance, StoredInstance};
 
-/// Permits the actions that `planned` shows, and attaches the explicit `actions` to their instances.
+/// Permits the actions that `plan` shows, and attaches the explicit `actions` to their instances.
 pub(super) fn to_plan(
-    planned: &[PlannedInstance],
+    plan: &ConfigurationPlan,
     stored: &[StoredInstance],
     actions: PlannedActions,
 ) -> Plan {
+    let planned = &plan.instances;
     let mut items = Vec::from_iter(planned.iter().filter_map(|instance| {
         let actions = permitted(instance);
-        (actions != ActionSet::NONE).then(|| PlanItem {
-            name: instance.name.as_str().into(),
-            actions,
-            directive: None,
-        })
+        (actions != ActionSet::NONE).then(|| PlanItem::new(instance.name.as_str(), actions))
     }));
+    // A deposed object needs no permit, but its item makes the apply wait for the deletion.
+    let deposed = (stored.iter()).filter(|it| it.is_deposed && !plan.postponed.contains(&it.id));
+    items.extend(deposed.map(|it| PlanItem::new(it.name.as_str(), ActionSet::NONE)));
     let old_names = stored.iter().map(|it| (it.id, it.name.as_str()));
     let new_names = (planned.iter()).filter_map(|it| Some((it.instance?, it.name.as_str())));
     let names: HashMap<u64, &str> = old_names.chain(new_names).collect();
@@ -39,9 +39,8 @@ pub(super) fn to_plan(
     for (ids, directive) in lists {
         items.extend(ids.iter().filter_map(|id| {
             Some(PlanItem {
-                name: (*names.get(&id.0)?).into(),
-                actions: ActionSet::NONE,
                 directive: Some((*id, directive)),
+                ..PlanItem::new(*names.get(&id.0)?, ActionSet::NONE)
             })
         }));
     }

@@ -29,6 +29,7 @@ use crate::{
         Compiler, CurrentStack, ReceivedSubmission, StackReader as _, SubmitError,
         difference::{merge_options, merge_tags},
         language::is_configuration,
+        plan::predecessor,
         prepare::resolve_base,
         stage,
     },
@@ -110,12 +111,10 @@ impl ConfigurationSources<'_> {
         }
         let options = stack_options(header, job.base.as_ref())?;
         let (policy, sandbox) = replica.read(|state| isolation(state, &header.namespace));
-        let deleted_stack = replica.read(|state| {
-            let mut deleted = state.deleted_stacks().filter(|_| stack.is_none());
-            deleted
-                .rfind(|(_, row)| *row.namespace == header.namespace && *row.name == header.name)
-                .map(|(id, _)| id.0)
-        });
+        let deleted_stack = stack
+            .is_none()
+            .then(|| predecessor(replica, header))
+            .flatten();
         let attempt = self.planner.plan(&ConfigurationRequest {
             header,
             files: &received.files,
@@ -260,7 +259,7 @@ impl ConfigurationSources<'_> {
         }
         difference.consent = if has_permits(replica) {
             let stored = base.map_or(&[][..], |(_, stack)| &stack.instances);
-            Consent::Permits(Box::new(to_plan(&plan.instances, stored, actions)))
+            Consent::Permits(Box::new(to_plan(plan, stored, actions)))
         } else {
             Consent::Actions(Box::new(actions))
         };

@@ -106,14 +106,22 @@ fn retain_references(definition: &mut Definition, survives: impl Fn(&Text) -> bo
     references.retain(|it| survives(&it.resource));
 }
 
-/// Returns whether the instance awaits a replacement that has had no effect yet, and that ends if a
-/// plan leaves the resource out.
-pub(super) fn can_withdraw_replacement(state: &StateMachine, stored: &StoredInstance) -> bool {
+/// Returns whether the instance awaits a replacement that stops if a plan leaves the resource out.
+pub(super) fn can_withdraw_replacement(
+    state: &StateMachine,
+    stack: &StoredStack,
+    stored: &StoredInstance,
+) -> bool {
     let Some(row) = state.instance(InstanceId(stored.id)).map(|it| it.row) else {
         return false;
     };
+    let has_permits = stack.can_postpone_deletions;
+    if has_permits && row.is_restorable_by_plan() && row.assignment.is_none() {
+        return !stored.is_tainted;
+    }
     if row.role == Role::Current {
-        return row.has_planned_replacement() && !row.delete_begun && row.assignment.is_none();
+        let is_idle = !row.delete_begun && row.assignment.is_none();
+        return is_idle && (has_permits || row.has_planned_replacement());
     }
     let desired = state.resource(row.resource).and_then(|it| it.desired);
     row.is_restorable() && desired.is_some_and(|it| it.definition != Some(row.definition))

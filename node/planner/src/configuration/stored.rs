@@ -14,7 +14,9 @@ use anneal_store::{
     replica::{Replica, Rows},
 };
 
-use super::{RecordedDrift, StoredInstance, StoredStack, cache::CachedModules};
+use super::{
+    RecordedDrift, StoredInstance, StoredStack, actions::has_permits, cache::CachedModules,
+};
 use crate::submit::{
     CurrentStack, PAGE, StackReader as _, SubmitError, prepare::stored_parameters, read_fragment,
     stored_head, values::read_value,
@@ -44,6 +46,7 @@ pub(super) fn read(
         revision: current.revision.0,
         is_deleting: current.deleting,
         is_converged: replica.is_converged(current.id),
+        can_postpone_deletions: has_permits(replica),
         is_applying: current.settled_revision < current.revision && !current.deleting,
         is_partial: omitted.is_some(),
         head: head.template,

@@ -12,11 +12,7 @@ use anneal_resource::{
 };
 use serde_json::Value as Json;
 
-/// Placeholder shown instead of a secret.
-const MASK: &str = "******";
-/// Maximum total size of the values in one preview, in bytes. A large stack would not fit in a
-/// response, so properties beyond this limit are listed without their values.
-pub(super) const MAX_VALUES_BYTES: usize = 24 << 20;
+use crate::plan::MASK;
 
 /// Locations of the secrets in a resource's properties, as JSON pointers.
 ///

@@ -58,8 +58,10 @@ use self::{
     planner::Planner,
     stack_plan::{PlanOptions, Refresh, StackPlan},
 };
+use crate::plan::{Record, Reviewed};
 use crate::submit::{
     Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, SubmitError, UnknownValues,
+    plan::base,
     plan_id,
     values::{SecretScope, StackValues},
     with_consent, with_effects,
@@ -174,8 +176,8 @@ impl PlanSources<'_> {
         let declared = header.in_full.then(|| PreviewDetails::of(&prepared));
         let imported = import::imported_ids(&prepared.difference);
         let refresh = self.default_refresh(header, &prepared);
-        let (plan_id, plan) = self.plan(header, prepared, refresh)?;
-        summary.plan_id = plan_id;
+        let (record, plan) = self.plan(header, prepared, refresh)?;
+        summary.plan_id = record.id();
         summary.refreshed = plan.is_refreshed;
         summary.unknown_groups = plan.unknown_groups;
         summary.warnings.extend(plan.warnings);
@@ -208,42 +210,42 @@ impl PlanSources<'_> {
     ) -> Result<PlanEffects, SubmitError> {
         reserve_memory(received, self.replica, prepared)?;
         let header = &received.header;
-        let plan = |refresh| {
+        let check = |refresh| {
             let owned = with_difference(prepared, prepared.difference.clone());
-            let (id, plan) = self.plan(header, owned, refresh)?;
-            plan.plan_error.map_or(Ok((id, plan.effects)), Err)
+            let (record, plan) = self.plan(header, owned, refresh)?;
+            plan.plan_error.map_or(Ok(()), Err)?;
+            let reviewed = header.plan_id.as_deref().map(Reviewed::Id);
+            let checked = reviewed.map_or(Ok(()), |reviewed| record.check(reviewed));
+            Ok::<_, SubmitError>(checked.map(|()| plan.effects))
         };
         let refresh = self.default_refresh(header, prepared);
-        let (now, effects) = plan(refresh)?;
-        let Some(expected) = header.plan_id.as_ref().filter(|it| **it != now) else {
-            return Ok(effects);
-        };
+        let checked = check(refresh)?;
         // A mismatch does not yet prove that the client's plan is stale. This plan refreshed only
         // the changed objects, but the preview may have refreshed all of them (the default until
         // the first drift check). Compare again after a full refresh.
-        if refresh == Refresh::Changed
-            && let (refreshed, effects) = plan(Refresh::All)?
-            && refreshed == *expected
+        if checked.is_err()
+            && refresh == Refresh::Changed
+            && let Ok(effects) = check(Refresh::All)?
         {
             return Ok(effects);
         }
-        let plan_id = expected.clone();
-        Err(SubmitError::PlanStale { plan_id, now })
+        Ok(checked?)
     }
 
-    /// Plans every resource, and returns the plan with its id.
+    /// Plans every resource, and returns the plan with its record.
     fn plan(
         &self,
         header: &v1::SubmitHeader,
         prepared: PreparedChange,
         refresh: Refresh,
-    ) -> Result<(String, StackPlan), SubmitError> {
+    ) -> Result<(Record, StackPlan), SubmitError> {
         let level = self.replica.read(StateMachine::feature_level);
         if !header.replace.is_empty() && level < Feature::ConsentRequired.since() {
             let message = "replacing a resource on request requires a higher cluster feature \
                            level: run `anneal cluster upgrade` first";
             return Err(SubmitError::Argument(message.to_owned()));
         }
+        let mut record = Record::new(base(self.replica, header, &prepared));
         let id = plan_id(&header.namespace, &header.name, &prepared);
         let options = PlanOptions {
             refresh,
@@ -254,7 +256,8 @@ impl PlanSources<'_> {
         let id = with_effects(id, &plan.varying, &plan.value_digests);
         let effects = &plan.effects;
         let id = with_consent(id, header.verb(), &effects.approval, &effects.replace);
-        Ok((id, plan))
+        record.inputs = id.into_bytes();
+        Ok((record, plan))
     }
 
     /// Returns the time of the stack's last complete background drift check, in milliseconds since

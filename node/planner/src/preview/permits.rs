@@ -22,6 +22,7 @@ impl Planner<'_> {
             name: name.clone(),
             actions,
             directive: change.instance.zip(directive),
+            result: change.read_result.clone(),
         })
     }
 

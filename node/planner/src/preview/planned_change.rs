@@ -12,6 +12,7 @@ use anneal_statemachine::{
     outcome::HoldReason,
     row::{Action, EffectRow, InstanceRow, ObservedState},
 };
+use bytes::Bytes;
 
 /// The planned change to a resource.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -56,6 +57,8 @@ pub(super) struct PlannedChange {
     /// Whether the replaced object is already being deleted.
     pub(super) recreates_deleted: bool,
     pub(super) is_read_only: bool,
+    /// The encoded result of a read-only resource, if the plan read the result and shows an update.
+    pub(super) read_result: Option<Bytes>,
     pub(super) drifted: bool,
     /// Whether the object has drifted and its drift policy calls for a repair.
     pub(super) repairs_drift: bool,

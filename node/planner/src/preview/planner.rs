@@ -22,7 +22,6 @@ use anneal_store::replica::Replica;
 
 use super::{
     NESTED_TYPE,
-    change::MAX_VALUES_BYTES,
     imported::{self, ImportedObjects},
     pending::LiveState,
     planned_change::PlannedChange,
@@ -31,6 +30,7 @@ use super::{
     rehearsal::DryRunImports,
     resource::evaluate,
 };
+use crate::plan::MAX_VALUES_BYTES;
 use crate::submit::{
     Compiler, CurrentStack, PreparedChange, StackReader as _, SubmitError, read_parameters,
     values::{SecretScope, StackValues},

@@ -7,6 +7,7 @@ use anneal_definition::{KnownValue, PartlyEvaluated};
 use anneal_provider::{Applied, ApplyRequest, ObjectState, Prior, PropertyPath, Values};
 use anneal_resource::{
     ignore::ignored_paths,
+    planned_result,
     secrets::{Secrets, masked},
     values::canonical,
 };
@@ -61,10 +62,13 @@ impl Planner<'_> {
                 return Ok(());
             }
         };
-        let reference_id = found.reference_id.or(stored.reference_id.clone());
-        if self.is_same_result(name, definition, &stored.attributes, &found.attributes)?
-            && reference_id == stored.reference_id
-        {
+        let reference_id = found.reference_id.clone().or(stored.reference_id.clone());
+        let is_same =
+            self.is_same_result(name, definition, &stored.attributes, &found.attributes)?
+                && reference_id == stored.reference_id;
+        let is_stored = self.live.is_some() && !(is_same && change.action == "unchanged");
+        change.read_result = is_stored.then(|| planned_result::encode(&found));
+        if is_same {
             change.attributes = None;
             return Ok(());
         }

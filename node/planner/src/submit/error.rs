@@ -9,6 +9,8 @@ use anneal_proto::v1;
 use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::{COMMAND_BYTES, LeaderHint, ProposeError, ReadError};
 
+use crate::plan::Stale;
+
 /// The problems that prevent a template from compiling.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]
 #[error("{}", headline(problems, *total))]
@@ -200,6 +202,18 @@ pub enum SubmitError {
     /// An internal error, such as inconsistent or unreadable storage.
     #[error("{0}")]
     Internal(String),
+}
+
+impl From<Stale> for SubmitError {
+    fn from(stale: Stale) -> Self {
+        match stale {
+            Stale::OtherId { reviewed, now } => Self::PlanStale {
+                plan_id: reviewed,
+                now,
+            },
+            other => Self::PlanOutdated(other.to_string()),
+        }
+    }
 }
 
 /// Maximum number of resources that an error message names.

@@ -27,7 +27,7 @@ mod metadata;
 mod nested;
 mod nested_update;
 mod patch;
-mod plan;
+pub(crate) mod plan;
 pub(crate) mod plugin_catalog;
 pub(crate) mod prepare;
 pub(crate) mod reader;

@@ -1,5 +1,5 @@
 //! Computes plan ids. A plan id is a deterministic digest of the base revision, the difference, and
-//! the providers' planned effects. Performs no I/O.
+//! the providers' planned effects.
 
 use anneal_proto::v1;
 use anneal_statemachine::{
@@ -7,15 +7,43 @@ use anneal_statemachine::{
     digest::Digest,
     id::{InstanceId, RequestId, Revision},
 };
-use anneal_store::codec;
+use anneal_store::{codec, replica::Replica};
 use prost::Message as _;
 
 use super::prepare::PreparedChange;
+use crate::plan::Base;
 
 /// Domain separator for the hash.
 const DOMAIN: &str = "anneal plan 1";
 /// Length of a plan id in hex characters. 128 bits make accidental collisions negligible.
 const PLAN_ID_CHARS: usize = 32;
+
+/// Returns the stored stack against which `prepared` is planned.
+pub(crate) fn base(
+    replica: &Replica,
+    header: &v1::SubmitHeader,
+    prepared: &PreparedChange,
+) -> Base {
+    match &prepared.base {
+        Some(current) => Base::Existing {
+            stack: current.id.0,
+            revision: current.revision.0,
+        },
+        None => Base::New {
+            predecessor: predecessor(replica, header),
+        },
+    }
+}
+
+/// Returns the id of the last deleted stack that had the name in `header`.
+pub(crate) fn predecessor(replica: &Replica, header: &v1::SubmitHeader) -> Option<u64> {
+    replica.read(|state| {
+        let mut deleted = state.deleted_stacks();
+        deleted
+            .rfind(|(_, row)| *row.namespace == header.namespace && *row.name == header.name)
+            .map(|(id, _)| id.0)
+    })
+}
 
 /// Computes a plan id by hashing the change in `prepared` and the stack revision to which the
 /// change applies.

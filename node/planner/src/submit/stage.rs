@@ -165,10 +165,7 @@ impl Iterator for Parts {
             }
         }
         if self.set.peek().is_none() && self.remove.peek().is_none() {
-            while let Some(item) = self
-                .plan
-                .next_if(|it| usage.try_add(removal_size(&it.name)))
-            {
+            while let Some(item) = self.plan.next_if(|item| usage.try_add(plan_size(item))) {
                 part.plan.push(item);
             }
         }
@@ -200,7 +197,8 @@ impl PartUsage {
 fn size(difference: &Difference) -> usize {
     let set: usize = difference.set.iter().map(set_size).sum();
     let remove: usize = difference.remove.iter().map(removal_size).sum();
-    set + remove + blob_size(&difference.head) + blob_size(&difference.parameters)
+    let plan: usize = difference.consent.plan_items().iter().map(plan_size).sum();
+    set + remove + plan + blob_size(&difference.head) + blob_size(&difference.parameters)
 }
 
 fn blob_size(blob: &Option<Blob>) -> usize {
@@ -209,6 +207,10 @@ fn blob_size(blob: &Option<Blob>) -> usize {
 
 fn removal_size(name: &Text) -> usize {
     name.len() + ITEM_OVERHEAD
+}
+
+fn plan_size(item: &PlanItem) -> usize {
+    removal_size(&item.name) + item.result.as_ref().map_or(0, |result| result.len())
 }
 
 fn set_size(set: &SetResource) -> usize {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
+use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
     command::{Change, Consent, Difference, Directive, PlanItem},
     id::{RequestId, Revision, StackId},
@@ -17,11 +17,9 @@ use crate::{
         ConfigurationSources, IncrementalPlans, InstanceAction, ModuleCache, PlannedInstance,
         PreparedConfiguration, Purpose,
     },
+    plan::Plan,
     submit::{ReceivedSubmission, SubmitError},
 };
-
-/// Maximum size of one part of a plan's document, in bytes.
-const DOCUMENT_PART_BYTES: usize = 1 << 20;
 
 /// The stack change to commit for a Terraform plan that the user has reviewed.
 pub(super) struct ConfigurationChange {
@@ -52,11 +50,12 @@ impl Submitter {
             Some(settings) if settings.terraform_json => Kind::TerraformJson,
             _ => Kind::Text,
         };
-        let items = std::iter::once(Item::Summary(plan.summary))
-            .chain(plan.instances.into_iter().map(preview_resource))
-            .chain(document_parts(kind, &plan.document))
-            .chain(document_parts(Kind::Record, &plan.record));
-        Ok(items.map(|it| v1::PreviewItem { item: Some(it) }).collect())
+        let plan = Plan {
+            summary: plan.summary,
+            resources: plan.resources,
+            documents: vec![(kind, plan.document), (Kind::Record, plan.record)],
+        };
+        Ok(plan.into_items())
     }
 
     /// Plans a configuration again, and commits the change if the reviewed plan still holds.
@@ -206,32 +205,4 @@ fn does_more_than_delete(consent: &Consent) -> bool {
         }
         _ => false,
     }
-}
-
-fn preview_resource(planned: PlannedInstance) -> Item {
-    let action = match planned.action {
-        InstanceAction::Unchanged if planned.import.is_some() => "import",
-        InstanceAction::Unchanged => "unchanged",
-        InstanceAction::Create => "create",
-        InstanceAction::Update => "update",
-        InstanceAction::Replace { .. } => "replace",
-        InstanceAction::Delete => "delete",
-        InstanceAction::Forget => "forget",
-    };
-    Item::Resource(v1::PreviewResource {
-        name: planned.name,
-        r#type: planned.type_name,
-        action: action.to_owned(),
-        drifted: planned.drift.is_some(),
-        ..Default::default()
-    })
-}
-
-pub(super) fn document_parts(kind: Kind, document: &[u8]) -> impl Iterator<Item = Item> {
-    document.chunks(DOCUMENT_PART_BYTES).map(move |data| {
-        Item::Document(v1::PlanDocument {
-            kind: kind.into(),
-            data: bytes::Bytes::copy_from_slice(data),
-        })
-    })
 }

@@ -15,10 +15,8 @@ use anneal_statemachine::{
 use anneal_store::codec::{decode_command, encode_command};
 use bytes::{Buf as _, Bytes};
 
-use super::{
-    ChangeContext, SubmitOutcome, Submitter,
-    configuration::{ConfigurationChange, document_parts},
-};
+use super::{ChangeContext, SubmitOutcome, Submitter, configuration::ConfigurationChange};
+use crate::plan::document_parts;
 use crate::{
     configuration::PlanningHost,
     submit::{ReceivedSubmission, StackReader as _, SubmitError, stored_head},

@@ -3,11 +3,12 @@
 
 use std::sync::Arc;
 
-use anneal_proto::v1::{self, preview_item::Item};
+use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
 
 use super::Submitter;
 use crate::{
+    plan::Plan,
     preview::{Draft, LeftoverResults, LeftoverSearch, PlanSources},
     submit::{ReceivedSubmission, SubmitError},
 };
@@ -67,10 +68,12 @@ pub async fn preview(
     summary.has_changes |= acts > 0 || !summary.unknown_groups.is_empty();
     let warnings = submitter.check_constraints(checks, &received).await?;
     summary.warnings.extend(warnings);
-    let resources = resources.into_iter().map(Item::Resource);
-    let items = std::iter::once(Item::Summary(summary)).chain(resources);
-    let item = |item| v1::PreviewItem { item: Some(item) };
-    Ok(items.map(item).collect())
+    let plan = Plan {
+        summary,
+        resources,
+        documents: Vec::new(),
+    };
+    Ok(plan.into_items())
 }
 
 /// After a cluster recovery, searches for objects that the old cluster created for the resources of

@@ -15,6 +15,7 @@ use anneal_statemachine::digest::{Digest, Input, fingerprint};
 use anneal_statemachine::id::{InstanceId, Text};
 use anneal_statemachine::row::{Action, InstanceRow, ObservedState};
 use anneal_statemachine::view::{AssignmentView, Dependencies};
+use bytes::Bytes;
 
 use super::ledger::AssignedAction;
 
@@ -91,6 +92,8 @@ pub(crate) struct ActionSnapshot {
     pub(crate) desired: Option<Digest>,
     /// An existing object to import instead of creating a new object.
     pub(crate) import: Option<ExistingObject>,
+    /// What the applied plan read from this read-only resource.
+    pub(crate) planned_result: Option<Bytes>,
     /// Present if the instance is waiting for signals.
     pub(crate) signal_wait: Option<AwaitedSignals>,
     /// Whether the instance has stored attributes, not counting the value that `get_resource`
@@ -251,6 +254,7 @@ pub(crate) fn check_and_snapshot(
         applied_fingerprint: row.fingerprint,
         desired: resource.desired.and_then(|desired| desired.definition),
         import: current.and(resource.import).cloned(),
+        planned_result: current.and(resource.planned_result).cloned(),
         signal_wait: row.signal_wait.as_deref().map(|awaits| AwaitedSignals {
             inbox_readers: super::signals::inbox_readers(machine, &awaits.sources),
             sources: awaits.sources.clone(),

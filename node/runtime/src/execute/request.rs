@@ -7,6 +7,7 @@
 mod computed;
 mod evaluation;
 mod ignored;
+mod planned_result;
 mod repair;
 mod resolved;
 mod software_config;
@@ -191,7 +192,7 @@ impl ProviderRequest {
         };
         Ok(match ended {
             Some(result) => PreparedAction::Finished(result),
-            None => PreparedAction::Call(Box::new(request)),
+            None => request.finish_if_planned(),
         })
     }
 

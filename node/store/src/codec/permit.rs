@@ -108,6 +108,7 @@ pub(super) fn item(item: &PlanItem) -> proto::PlanItem {
         actions: item.actions.bits().into(),
         directive: directive.into(),
         instance: item.directive.map_or(0, |(instance, _)| instance.0),
+        result: item.result.clone(),
     }
 }
 
@@ -130,5 +131,6 @@ pub(super) fn read_item(item: proto::PlanItem) -> Result<PlanItem, DecodeError> 
         name: item.name.into(),
         actions: read_actions(item.actions)?,
         directive: directive.map(|directive| (InstanceId(item.instance), directive)),
+        result: item.result,
     })
 }

@@ -184,6 +184,7 @@ fn resource(row: &ResourceRow) -> proto::ResourceRow {
         import: row.import.as_deref().map(parts::existing),
         hooks: row.hooks.as_deref().map(signal::hook_row),
         grant: row.grant.map(permit::grant),
+        planned_result: row.planned_result.as_deref().cloned(),
         cause: row.cause.map(consent::cause),
         repairs: row.repairs.as_deref().map(consent::streak),
         automatic_started_at: row.automatic.started_at,
@@ -221,6 +222,7 @@ fn read_resource(row: proto::ResourceRow) -> Result<ResourceRow, DecodeError> {
         requires: row.requires.into_iter().map(ResourceId).collect(),
         extras: Sparse::new(ResourceExtras {
             repairs: row.repairs.map(consent::read_streak),
+            planned_result: row.planned_result.map(Box::new),
             automatic: AutomaticChanges {
                 started_at: row.automatic_started_at,
                 applied_through: row.automatic_applied_through,

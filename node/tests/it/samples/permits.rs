@@ -21,10 +21,11 @@ fn items() -> Vec<PlanItem> {
     use Directive::{Forget, Heal, Recreate, Replace, Restore, Taint, Update};
     let directives = [Update, Heal, Replace, Taint, Recreate, Restore, Forget];
     let directives = directives.map(|directive| Some((InstanceId(5), directive)));
-    let item = |directive| PlanItem {
+    let item = |directive: Option<_>| PlanItem {
         name: "web".into(),
         actions: ActionSet::CREATE | ActionSet::REPLACE,
         directive,
+        result: directive.is_none().then(|| "read".into()),
     };
     [None].into_iter().chain(directives).map(item).collect()
 }
@@ -93,6 +94,7 @@ pub(super) fn commands() -> Vec<(&'static str, CommandKind)> {
 fn resource(source: GrantSource, actions: ActionSet) -> Row {
     let mut row = rows::resource();
     row.grant = Some(Grant::new(source, actions, 72));
+    (row.extras).edit(|extras| extras.planned_result = Some(Box::new("read".into())));
     (
         RowKey::Resource(ResourceId(4)),
         RowValue::Resource(row.into()),

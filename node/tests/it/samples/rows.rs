@@ -413,6 +413,7 @@ pub(super) fn resource() -> ResourceRow {
             import: None,
             hooks: None,
             repairs: None,
+            planned_result: None,
             automatic: Default::default(),
         }),
     }

@@ -1,10 +1,10 @@
 //! Interprets a provider's response to `ApplyResourceChange`, following OpenTofu's rules.
 
-use anneal_provider::{Failure, FailureClass, FailureEffect, ObjectState};
+use anneal_provider::{Applied, Failure, FailureClass, FailureEffect, ObjectState};
 
 use super::guard::UPDATE_FAILED;
 use super::{ExistingObject, Resource, ResourcePlan};
-use crate::diagnostics::{classify_error, error_summary, provider_failure};
+use crate::diagnostics::{classify_error, error_summary, is_name_conflict, provider_failure};
 use crate::plan::{FailedUpdate, result_faults};
 use crate::value::Value;
 use crate::wire::ApplyResourceChangeResponse;
@@ -13,6 +13,32 @@ use crate::wire::ApplyResourceChangeResponse;
 pub(super) const NO_STATE_RETURNED: &str = "the provider reported success but returned no state";
 
 impl Resource<'_> {
+    /// Interprets the response to a create.
+    ///
+    /// A template creates objects before it deletes any, so a name that is taken is reported as a
+    /// conflict. The engine then deletes a removed object that may hold the name. Repeating the
+    /// create is safe, because the service permits only one object with that name.
+    pub(super) fn create_result(
+        &self,
+        key: &str,
+        planned: &ResourcePlan,
+        response: &ApplyResourceChangeResponse,
+    ) -> Result<Applied, Failure> {
+        match self.apply_result(key, None, planned, response) {
+            Err(failure)
+                if !self.is_hcl
+                    && failure.verdict == FailureEffect::NothingDone
+                    && is_name_conflict(&failure.message) =>
+            {
+                Ok(Applied::Conflict {
+                    physical_id: String::new(),
+                    message: failure.message,
+                })
+            }
+            result => result.map(Applied::Done),
+        }
+    }
+
     /// Interprets the response to a create (`before` is `None`) or an update.
     pub(super) fn apply_result(
         &self,

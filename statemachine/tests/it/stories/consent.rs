@@ -19,11 +19,7 @@ fn instances(list: &str) -> Vec<InstanceId> {
 /// Parses `NAME:ACTION+ACTION`. The action `recreateN` is a directive for instance `N`.
 fn plan_item(text: &str) -> PlanItem {
     let (name, actions) = text.split_once(':').expect("an item should list actions");
-    let mut item = PlanItem {
-        name: name.into(),
-        actions: ActionSet::NONE,
-        directive: None,
-    };
+    let mut item = PlanItem::new(name, ActionSet::NONE);
     for action in actions.split('+') {
         item.actions = item.actions
             | match action {

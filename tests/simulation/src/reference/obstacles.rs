@@ -277,6 +277,9 @@ impl ReferenceModel<'_> {
             ObservedState::Absent => return Some(Obstacle::NotNeeded),
             ObservedState::Present { .. } => {}
         }
+        if self.is_deletion_postponed(instance) {
+            return Some(Obstacle::NotNeeded);
+        }
         if self.is_held(instance) {
             return Some(Obstacle::Held);
         }

@@ -31,6 +31,14 @@ impl<'a> ReferenceModel<'a> {
         self.has_permits() && plan.is_some_and(|plan| plan.skipped.contains(&instance))
     }
 
+    /// Returns whether the instance would be deleted if the last plan had not left it out.
+    pub fn is_deletion_postponed(&self, instance: InstanceId) -> bool {
+        let row = self.instances[&instance];
+        self.is_left_alone(instance)
+            && self.is_idle_and_present(instance)
+            && (row.delete_begun || !row.is_current() || !self.is_desired(row.resource))
+    }
+
     /// Returns whether the instance must be replaced because its create failed.
     pub fn is_tainted(&self, instance: InstanceId) -> bool {
         self.instances[&instance].tainted && !self.is_left_alone(instance)

@@ -134,6 +134,9 @@ impl ReferenceModel<'_> {
     pub(super) fn lacks_permit(&self, instance: InstanceId) -> bool {
         let row = self.instances[&instance];
         let id = row.resource;
+        if self.is_deletion_postponed(instance) {
+            return false;
+        }
         if row.role != Role::Current || self.in_flight(instance) {
             return self.is_idle_and_present(instance)
                 && !row.consent.is_missing

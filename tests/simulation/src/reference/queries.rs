@@ -232,7 +232,7 @@ impl ReferenceModel<'_> {
             })
             && self
                 .instances_of_stack(stack)
-                .all(|id| !self.is_obsolete(id))
+                .all(|id| !self.is_obsolete(id) || self.is_deletion_postponed(id))
     }
 
     /// Returns whether an action is running, or can start now or after a delay.

@@ -31,11 +31,7 @@ fn union(actions: impl IntoIterator<Item = ActionSet>) -> ActionSet {
 /// Returns the plan of a Terraform configuration that permits all pending work of the stack.
 pub(super) fn complete_plan(model: &ReferenceModel, stack: &str) -> Consent {
     let stack = stack_named(model, stack).expect("the stack should exist");
-    let item = |name| PlanItem {
-        name,
-        actions: union(ACTIONS),
-        directive: None,
-    };
+    let item = |name| PlanItem::new(name, union(ACTIONS));
     Consent::Permits(Box::new(Plan {
         items: names(stack, model).map(item).collect(),
         configuration: Some(ConfigurationSteps::default()),
@@ -155,9 +151,8 @@ impl Sim {
             }
             if actions != ActionSet::NONE || directive.is_some() {
                 items.push(PlanItem {
-                    name,
-                    actions,
                     directive,
+                    ..PlanItem::new(name, actions)
                 });
             }
         }

@@ -102,6 +102,7 @@ impl Sim {
                     !is_obsolete && is_settled && is_outdated,
                     "a skipped instance is not updated",
                 ),
+                (model.is_deletion_postponed(*id), "a deletion is postponed"),
             ];
             labels.extend(events.into_iter().filter(|it| it.0).map(|it| it.1));
         }

@@ -90,14 +90,6 @@ impl Plan {
     /// Prints the plan for `directory`, and saves the plan if requested. Returns whether the plan
     /// has changes.
     pub(super) async fn plan_directory(self, ctx: &CliContext, directory: &Path) -> Outcome<bool> {
-        if ctx.output_choice() == OutputChoice::Json {
-            return Err(Failure::Usage(
-                "--json and -o json are not supported for the plan of a Terraform \
-                 configuration\n  for Terraform's plan format, which shows sensitive values, pass \
-                 -o terraform-json"
-                    .into(),
-            ));
-        }
         let out = self.out.as_deref();
         out.map_or(Ok(()), file::check_destination)?;
         let destination = out.map(absolute).transpose()?;
@@ -111,7 +103,7 @@ impl Plan {
             }
             plan
         };
-        let printed = print::plan(&change, &plan).and_then(|()| match out {
+        let printed = print::plan(ctx, &change, &plan).and_then(|()| match out {
             Some(path) if ctx.output_choice() == OutputChoice::Table => {
                 super::print_saved(&change.request.stack(), path)
             }
@@ -160,6 +152,7 @@ fn plan_without_stack(ctx: &CliContext, change: &Change) -> Outcome<Configuratio
     })?;
     let mut plan = ConfigurationPlan::default();
     plan.summary = planned.summary;
+    plan.resources = planned.resources;
     plan.document = planned.document.into();
     Ok(plan)
 }

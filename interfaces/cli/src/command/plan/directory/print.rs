@@ -3,10 +3,12 @@
 use anneal_client::{ConfigurationPlan, Error, v1};
 
 use super::change::{Change, has_setting};
+use crate::cli::OutputChoice;
 use crate::client_error::failure;
+use crate::context::CliContext;
 use crate::exit::{FAILURE, Failure, Outcome};
 use crate::output::problems::{self, Sources};
-use crate::output::{self, Out};
+use crate::output::{self, Out, plan_json};
 
 /// The ANSI style codes that a plan may use, such as `31` for red. No other escape sequence is
 /// passed to the terminal.
@@ -17,21 +19,30 @@ const UNUSED_STATE: &str = "The plan therefore proposes to create objects that T
     FILE.";
 
 /// Prints the result of `anneal plan`.
-pub(super) fn plan(change: &Change, plan: &ConfigurationPlan) -> Outcome {
+pub(super) fn plan(ctx: &CliContext, change: &Change, plan: &ConfigurationPlan) -> Outcome {
     let mut out = Out::new();
     let note = |state| format!("the plan does not use {state}.\n{UNUSED_STATE}");
-    let note = change.unused_state().map(note);
-    if has_setting(&change.request, |it| it.terraform_json) {
-        out.bytes(&plan.document)?;
-        if let Some(note) = note {
-            output::note(&format!("warning: {note}"));
+    let mut note = change.unused_state().map(note);
+    match ctx.output_choice() {
+        OutputChoice::TerraformJson => out.bytes(&plan.document)?,
+        OutputChoice::Json => {
+            let (summary, resources) = (plan.summary.clone(), plan.resources.clone());
+            out.json(&plan_json::Plan::new(
+                &change.request.stack(),
+                summary,
+                resources,
+            ))?;
         }
-    } else {
-        let has_color = has_setting(&change.request, |it| it.color);
-        write_text(&mut out, &plan.document, has_color)?;
-        // The note warns about an existing state that the plan does not import. Print the note on
-        // standard output, because CI pipelines publish only that stream with the plan.
-        note.map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
+        OutputChoice::Table => {
+            let has_color = has_setting(&change.request, |it| it.color);
+            write_text(&mut out, &plan.document, has_color)?;
+            // The note warns about an existing state that the plan does not import. Print the note
+            // on standard output, because CI pipelines publish only that stream with the plan.
+            (note.take()).map_or(Ok(()), |note| out.line(&format!("\nNote: {note}")))?;
+        }
+    }
+    if let Some(note) = note {
+        output::note(&format!("warning: {note}"));
     }
     out.finish()?;
     warnings(plan);

@@ -1,0 +1,156 @@
+//! Lists the actions of a plan in the form that templates use too, with sensitive values masked.
+
+use std::collections::BTreeMap;
+
+use anneal_hcl_plan::{Action, Plan, ResourceChange};
+use anneal_hcl_value::{Step, Value, json};
+use anneal_planner::configuration::{InstanceAction, PlannedInstance};
+use anneal_planner::plan::{MASK, MAX_VALUES_BYTES};
+use anneal_proto::v1;
+
+/// Returns an entry for each of `instances`, and for each resource that has a deposed object.
+pub(crate) fn list(plan: &Plan, instances: &[PlannedInstance]) -> Vec<v1::PreviewResource> {
+    let changes = plan.resources.iter();
+    let changes = changes.filter(|it| !matches!(it.action, Action::NoOp | Action::Create));
+    let changes: BTreeMap<_, _> = (changes.map(|it| (it.address.to_resource_name(), it))).collect();
+    let mut budget = MAX_VALUES_BYTES;
+    let mut resources = Vec::from_iter(instances.iter().map(|planned| {
+        let mut resource = entry(planned);
+        if let Some(change) = changes.get(&planned.name) {
+            describe(&mut resource, change, &mut budget);
+        }
+        resource
+    }));
+    let mut deposed = BTreeMap::<String, u64>::new();
+    for object in &plan.deposed {
+        *deposed
+            .entry(object.address.to_resource_name())
+            .or_default() += 1;
+    }
+    for resource in &mut resources {
+        resource.delete_replaced = deposed.remove(&resource.name).unwrap_or_default();
+    }
+    resources.extend(plan.deposed.iter().filter_map(|object| {
+        let (name, delete_replaced) = deposed.remove_entry(&object.address.to_resource_name())?;
+        Some(v1::PreviewResource {
+            name,
+            r#type: object.address.resource.type_name.to_string(),
+            action: "unchanged".to_owned(),
+            stateful: true,
+            delete_replaced,
+            ..Default::default()
+        })
+    }));
+    resources
+}
+
+fn entry(planned: &PlannedInstance) -> v1::PreviewResource {
+    let action = match planned.action {
+        InstanceAction::Unchanged if planned.import.is_some() => "import",
+        InstanceAction::Unchanged => "unchanged",
+        InstanceAction::Create => "create",
+        InstanceAction::Update => "update",
+        InstanceAction::Replace { .. } => "replace",
+        InstanceAction::Delete => "delete",
+        InstanceAction::Forget => "forget",
+    };
+    v1::PreviewResource {
+        name: planned.name.clone(),
+        r#type: planned.type_name.clone(),
+        action: action.to_owned(),
+        drifted: planned.drift.is_some(),
+        stateful: planned.instance.is_some() && !planned.type_name.starts_with("data."),
+        ..Default::default()
+    }
+}
+
+/// Adds the reason for the action and, while `budget` bytes remain, the old and new values.
+fn describe(resource: &mut v1::PreviewResource, change: &ResourceChange, budget: &mut usize) {
+    let cause = change.reason.and_then(anneal_tfplan::render::cause);
+    resource.because = cause.unwrap_or_default().to_owned();
+    let is_secret = change.before.marks().sensitive || change.after.marks().sensitive;
+    for (name, after) in change.after.entries() {
+        let Some(before) = change.before.get(name) else {
+            continue;
+        };
+        if before.unmark_deep().0 == after.unmark_deep().0 {
+            continue;
+        }
+        resource.properties.push(name.to_string());
+        resource.depends_on_unknown |= !after.is_wholly_known();
+        let step = Step::Attribute(name.clone());
+        let mut shown = property_change(before, after, is_secret);
+        shown.property = name.to_string();
+        shown.forces_replacement =
+            (change.replace_paths.iter()).any(|it| it.0.first() == Some(&step));
+        if let Some(rest) = budget.checked_sub(shown.before.len() + shown.after.len()) {
+            *budget = rest;
+            resource.changes.push(shown);
+        }
+    }
+}
+
+fn property_change(before: &Value, after: &Value, is_secret: bool) -> v1::PropertyChange {
+    let is_sensitive = |value: &Value| value.deep_marks().sensitive;
+    let (old, new) = if is_secret {
+        (hide(before), hide(after))
+    } else {
+        (masked(before, Some(after)), masked(after, Some(before)))
+    };
+    let text = |value: &Value| {
+        let known = Some(value.unknown_as_null()).filter(|known| !known.is_null());
+        let text = known.and_then(|known| json::encode(&known.unmark_deep().0).ok());
+        text.unwrap_or_default()
+    };
+    let mut unknown_paths = Vec::new();
+    find_unknown(&new, "", &mut unknown_paths);
+    v1::PropertyChange {
+        before: text(&old),
+        after: text(&new),
+        unknown: !after.is_wholly_known(),
+        hidden: is_secret || is_sensitive(before) || is_sensitive(after),
+        unknown_paths,
+        ..Default::default()
+    }
+}
+
+fn hide(value: &Value) -> Value {
+    if value.is_null() || value.is_unknown() {
+        return value.clone();
+    }
+    Value::string(MASK)
+}
+
+/// Masks the parts of `value` that are sensitive in `value` or in `other`, its old or new
+/// counterpart. Otherwise, marking a value as sensitive would reveal it as the old value.
+///
+/// The elements of a list can move, so a list with a sensitive element is masked as a whole.
+fn masked(value: &Value, other: Option<&Value>) -> Value {
+    let both = || [Some(value), other].into_iter().flatten();
+    if !both().any(|it| it.deep_marks().sensitive) {
+        return value.clone();
+    }
+    let is_open = |it: &Value| !it.marks().sensitive && (it.is_null() || it.as_entries().is_some());
+    if value.is_null() || !both().all(is_open) {
+        return hide(value);
+    }
+    let entries = value.entries().iter();
+    Value::object(entries.map(|(key, entry)| {
+        let counterpart = other.and_then(|other| other.get(key));
+        (key.clone(), masked(entry, counterpart))
+    }))
+}
+
+/// Collects the JSON pointers of the unknown parts of `value`, which is at `pointer`.
+fn find_unknown(value: &Value, pointer: &str, found: &mut Vec<String>) {
+    if value.is_unknown() {
+        return found.push(pointer.to_owned());
+    }
+    for (step, child) in value.steps().filter(|(_, it)| !it.is_wholly_known()) {
+        let token = match step {
+            Step::Attribute(name) | Step::Key(name) => name.replace('~', "~0").replace('/', "~1"),
+            Step::Index(index) => index.to_string(),
+        };
+        find_unknown(child, &format!("{pointer}/{token}"), found);
+    }
+}

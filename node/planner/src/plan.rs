@@ -1,0 +1,51 @@
+//! The result of planning, for templates and Terraform configurations alike.
+//!
+//! A [`Plan`] is what a client sees, and a [`Record`] is what an apply is checked against. This
+//! module knows neither language, and performs no I/O.
+
+mod record;
+
+use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
+
+pub use self::record::{Base, Record, RecordedChange, Reviewed, Stale, id_of};
+
+/// Placeholder shown instead of a secret.
+pub const MASK: &str = "******";
+
+/// Maximum total size of the values in one plan, in bytes. A large stack would not fit in a
+/// response, so properties beyond this limit are listed without their values.
+pub const MAX_VALUES_BYTES: usize = 24 << 20;
+
+/// Maximum size of one part of a plan's document, in bytes.
+const DOCUMENT_PART_BYTES: usize = 1 << 20;
+
+/// A plan as it is returned to clients.
+#[derive(Clone, Debug, Default)]
+pub struct Plan {
+    pub summary: v1::PreviewSummary,
+    /// The planned actions, with secrets masked.
+    pub resources: Vec<v1::PreviewResource>,
+    /// Renderings of the plan, and its encoded [`Record`] if the client must return the record.
+    pub documents: Vec<(Kind, Vec<u8>)>,
+}
+
+impl Plan {
+    /// Converts the plan to the items of a preview stream.
+    pub(crate) fn into_items(self) -> Vec<v1::PreviewItem> {
+        let documents = self.documents.iter();
+        std::iter::once(Item::Summary(self.summary))
+            .chain(self.resources.into_iter().map(Item::Resource))
+            .chain(documents.flat_map(|(kind, data)| document_parts(*kind, data)))
+            .map(|item| v1::PreviewItem { item: Some(item) })
+            .collect()
+    }
+}
+
+pub(crate) fn document_parts(kind: Kind, document: &[u8]) -> impl Iterator<Item = Item> {
+    document.chunks(DOCUMENT_PART_BYTES).map(move |data| {
+        Item::Document(v1::PlanDocument {
+            kind: kind.into(),
+            data: bytes::Bytes::copy_from_slice(data),
+        })
+    })
+}
