@@ -195,6 +195,9 @@ fn evaluate_goal(goal: Goal, stack: &v1::Stack) -> Option<Ended> {
         (Goal::Quiet, "paused" | "converged" | "failed") if running == 0 => {
             Some(Ended::Reached(Box::new(stack.clone())))
         }
+        (Goal::Quiet, "deleting") if stack.paused && running == 0 => {
+            Some(Ended::Reached(Box::new(stack.clone())))
+        }
         (Goal::Converged { .. } | Goal::Deleted, "failed") => {
             Some(Ended::Failed(Box::new(stack.clone())))
         }
@@ -235,6 +238,10 @@ mod tests {
     fn idle_paused_stack_reaches_quiet_but_not_converged() {
         assert_eq!(evaluate_goal(Goal::Quiet, &stack("paused", 1, 2)), None);
         assert!(evaluate_goal(Goal::Quiet, &stack("paused", 1, 0)).is_some());
+        let mut deleting = stack("deleting", 1, 0);
+        assert_eq!(evaluate_goal(Goal::Quiet, &deleting), None);
+        deleting.paused = true;
+        assert!(evaluate_goal(Goal::Quiet, &deleting).is_some());
         assert_eq!(
             evaluate_goal(Goal::Converged { revision: 1 }, &stack("paused", 1, 0)),
             None

@@ -46,6 +46,7 @@ def parse_arguments() -> argparse.Namespace:
     parser.add_argument("--provider", type=executable, required=True, help="terraform-provider-rehearsal")
     parser.add_argument("--seeds", type=seeds, default="1-6", help="for example 1-20,35 (default: %(default)s)")
     parser.add_argument("--steps", type=int, default=8, help="steps in each history (default: %(default)s)")
+    parser.add_argument("--fail-fast", action="store_true", help="stop at the first history that does not pass")
     parser.add_argument("--verbose", action="store_true", help="also print the journals of histories that pass")
     parser.add_argument("--keep", action="store_true", help="keep the files and member logs of each history")
     return parser.parse_args()
@@ -91,7 +92,11 @@ def main() -> int:
     adopt_orphans()
     for number in (signal.SIGTERM, signal.SIGHUP):
         signal.signal(number, signal.default_int_handler)  # Unwinding ends the processes of the current history.
-    results = Counter(audit(options, Profile.of(seed)) for seed in options.seeds)
+    results: Counter[str] = Counter()
+    for seed in options.seeds:
+        results[audit(options, Profile.of(seed))] += 1
+        if options.fail_fast and results.keys() - {PASSED}:
+            break
     print(", ".join(f"{count} {result}" for result, count in results.most_common()))
     return 1 if results.keys() - {PASSED, NOT_RUN} else 2 if NOT_RUN in results else 0
 

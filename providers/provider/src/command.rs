@@ -16,7 +16,7 @@ use serde_json::Value;
 
 use self::actions::physical_id_of;
 use self::ownership::{
-    ObjectOwnership, ReadOutcome, determine_ownership, record_absence, record_owner,
+    ObjectOwnership, ReadOutcome, determine_ownership, record_owner, withdraw_claim,
 };
 use self::schema::{on_change, schema};
 use self::spec::CommandSpec;
@@ -41,6 +41,10 @@ use crate::schema::{OnChange, TypeSchema};
 /// Stores the `CommandSpec` of each create on the host, so that the object can be read and deleted
 /// even if the result of the create is lost.
 const RECORDS: InstanceRecords = InstanceRecords { kind: "commands" };
+
+/// Holds an empty file for each instance whose latest `create` command has failed. The guard
+/// process creates the file, so the failure is known even if the engine has died.
+const FAILURE_MARKERS: InstanceRecords = InstanceRecords { kind: "failed" };
 
 /// The provider of `Anneal::Command`.
 pub struct CommandProvider {
@@ -130,6 +134,7 @@ impl Provider for CommandProvider {
                 let deleted = self.delete(ctx, prior, tainted).await;
                 if deleted.is_ok() {
                     output::remove(ctx);
+                    FAILURE_MARKERS.remove(ctx);
                 }
                 deleted
             }
@@ -163,11 +168,11 @@ impl Provider for CommandProvider {
         };
         let Some(printed) = self.read_attributes(ctx, &spec, prior).await? else {
             if lost_create {
-                record_absence(ctx)?;
+                withdraw_claim(ctx)?;
             }
             return Ok(Observed::absent());
         };
-        if lost_create && !is_ours(ctx, &spec)? {
+        if lost_create && !is_ours(ctx, &spec, &printed)? {
             let because = "`read` found an object that this resource did not create".to_owned();
             return Ok(Observed::Absent {
                 because: Some(because),
@@ -226,7 +231,7 @@ impl Provider for CommandProvider {
             return Ok(None);
         };
         let id = physical_id_of(&printed).unwrap_or_else(|| ctx.idempotency_key.clone());
-        Ok(is_ours(ctx, &spec)?.then_some(id))
+        Ok(is_ours(ctx, &spec, &printed)?.then_some(id))
     }
 
     /// Learns the outcome of an interrupted call by running the resource's `read` command once. If
@@ -339,15 +344,22 @@ fn ensure_never_started(ctx: &CallContext) -> Result<(), Failure> {
 }
 
 /// Returns `true` if the object that the `read` command found was produced by this instance's
-/// interrupted `create`. Fails if the owner cannot be determined.
-fn is_ours(ctx: &CallContext, spec: &CommandSpec) -> Result<bool, Failure> {
-    match determine_ownership(ctx, spec)? {
+/// interrupted `create`. `printed` holds the attributes that `read` printed. Fails if the owner
+/// cannot be determined.
+fn is_ours(ctx: &CallContext, spec: &CommandSpec, printed: &Values) -> Result<bool, Failure> {
+    match determine_ownership(ctx, spec, printed)? {
         ObjectOwnership::Ours => Ok(true),
         ObjectOwnership::Foreign => Ok(false),
-        ObjectOwnership::Unknown => Err(Failure::cannot_tell(
-            "`read` found an object, but it may have existed before the failed or interrupted \
-             create; run `anneal resource resolve` to specify whether it belongs to this resource",
-        )),
+        ObjectOwnership::Unknown => {
+            // If the operator disowns the object, the next create must report a conflict instead
+            // of asking again.
+            withdraw_claim(ctx)?;
+            Err(Failure::cannot_tell(
+                "`read` found an object, but it may have existed before the failed or interrupted \
+                 create; run `anneal resource resolve` to specify whether it belongs to this \
+                 resource",
+            ))
+        }
     }
 }
 

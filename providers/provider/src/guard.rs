@@ -57,6 +57,9 @@ struct GuardRequest {
     /// The key that encrypts the log.
     #[serde(default)]
     log_key: Option<WriteKey>,
+    /// A file to create if the command exits with an error.
+    #[serde(default)]
+    failure_marker: Option<PathBuf>,
     #[serde(default)]
     sandbox: ProcessSandbox,
 }
@@ -130,6 +133,7 @@ mod tests {
             working_directory: None,
             log: Some("/run/log".into()),
             log_key: None,
+            failure_marker: Some("/run/failed".into()),
             sandbox: ProcessSandbox::default(),
         }
     }

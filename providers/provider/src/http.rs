@@ -1,5 +1,6 @@
 //! `Anneal::Http`: manages an object through a REST API, or only reads a URL.
 
+mod absence;
 mod accept;
 mod actions;
 mod body;
@@ -36,8 +37,8 @@ use crate::path::PropertyPath;
 use crate::provider::Provider;
 use crate::read_values::{from_private, given, to_private};
 use crate::request::{
-    Applied, ApplyRequest, Diagnostic, ImportRequest, LookUpRequest, ObjectState, Observed,
-    PartialProperties, Plan, PlanRequest, Prior, ReadRequest, Values,
+    ActionKind, Applied, ApplyRequest, Diagnostic, Found, ImportRequest, LookUpRequest,
+    ObjectState, Observed, PartialProperties, Plan, PlanRequest, Prior, ReadRequest, Values,
 };
 use crate::schema::{OnChange, TypeSchema};
 use crate::value::as_text;
@@ -175,12 +176,22 @@ fn drifted_fields(
 /// After an interrupted call, uses that call's properties if all of them are known. Otherwise uses
 /// the last applied spec. If neither exists, builds a partial spec from the subset of properties
 /// that is known.
-fn spec_for_read(request: &ReadRequest<'_>) -> Result<HttpSpec, Failure> {
+fn spec_for_read(ctx: &CallContext, request: &ReadRequest<'_>) -> Result<HttpSpec, Failure> {
     let intended = request.aim.and_then(|aim| aim.properties);
     let intended = intended.map(HttpSpec::parse).transpose()?;
     let spec = intended.or_else(|| HttpSpec::from_prior(request.prior));
-    spec.or_else(|| HttpSpec::from_partial(request.aim?.certain?))
-        .ok_or_else(unknown_spec_error)
+    let spec = spec.or_else(|| HttpSpec::from_partial(request.aim?.certain?));
+    let spec = spec.ok_or_else(unknown_spec_error)?;
+    Ok(if is_probe_of(request, ActionKind::Create) {
+        spec.recording_create_key(ctx)
+    } else {
+        spec.succeeding(request.prior)
+    })
+}
+
+/// Returns whether `request` checks the outcome of an interrupted call that performed `action`.
+fn is_probe_of(request: &ReadRequest<'_>, action: ActionKind) -> bool {
+    request.aim.is_some_and(|aim| aim.action == action)
 }
 
 /// Returns all JSON pointers in the properties, each with its property path.
@@ -291,11 +302,15 @@ impl Provider for HttpProvider {
     ) -> Result<Applied, Failure> {
         match request {
             ApplyRequest::Create { properties, .. } => {
-                self.create(ctx, HttpSpec::parse(properties)?).await
+                let spec = HttpSpec::parse(properties)?.recording_create_key(ctx);
+                self.create(ctx, spec).await
             }
             ApplyRequest::Update {
                 prior, properties, ..
-            } => self.update(ctx, prior, HttpSpec::parse(properties)?).await,
+            } => {
+                let spec = HttpSpec::parse(properties)?.succeeding(prior);
+                self.update(ctx, prior, spec).await
+            }
             ApplyRequest::Delete { prior, .. } => {
                 let deleted = self.delete(ctx, prior).await;
                 clear_pending_create(ctx, &deleted);
@@ -306,26 +321,30 @@ impl Provider for HttpProvider {
 
     async fn read(&self, ctx: &CallContext, request: ReadRequest<'_>) -> Result<Observed, Failure> {
         let prior = request.prior;
-        let spec = spec_for_read(&request)?;
+        let spec = spec_for_read(ctx, &request)?;
         let id = spec.id_or_url(prior.physical_id);
-        let Some(action) = &spec.read else {
-            // Without a `read` request, the object cannot be checked, so assume that it exists. If
-            // an update or delete was interrupted (`aim` is set), report that action as incomplete.
-            // The engine then repeats the action, and the response reveals the actual state.
-            let as_aimed = request.aim.is_none();
-            let object = spec.to_object(id, None, prior.attributes);
-            let found = crate::request::Found {
-                made: object,
-                as_aimed,
+        // If an update or delete was interrupted (`aim` is set), report that action as incomplete.
+        // The engine then repeats the action, and the response reveals the actual state.
+        let assume_present = |id| {
+            Observed::Present(Box::new(Found {
+                made: spec.to_object(id, None, prior.attributes),
+                as_aimed: request.aim.is_none(),
                 differences: Vec::new(),
-            };
-            return Ok(Observed::Present(Box::new(found)));
+            }))
+        };
+        let Some(action) = &spec.read else {
+            return Ok(assume_present(id));
         };
         let response = self
             .send(ctx, &spec, action, Some(&id))
             .await
             .map_err(without_effect)?;
         if response.is_not_found() && !action.expects(response.status) {
+            if is_probe_of(&request, ActionKind::Delete)
+                && self.may_still_exist(ctx, &spec, &id).await?
+            {
+                return Ok(assume_present(id));
+            }
             return Ok(Observed::absent());
         }
         if !action.expects(response.status) {
@@ -374,14 +393,19 @@ impl Provider for HttpProvider {
         if request.prior.physical_id.is_some() {
             return self.read(ctx, request).await;
         }
-        let spec = spec_for_read(&request)?;
+        let spec = spec_for_read(ctx, &request)?;
         // Passing the interrupted action as `lost` allows `find` to resend the create request.
         // Allow that only if the call's properties are known, because they are needed to rebuild
         // the request body.
         let known = request.aim.filter(|aim| aim.properties.is_some());
         let lost = known.map(|aim| aim.action);
         match self.find(ctx, &spec, lost).await? {
-            LostCreateOutcome::Absent => Ok(Observed::absent()),
+            LostCreateOutcome::Absent => {
+                if is_probe_of(&request, ActionKind::Create) {
+                    spec.ensure_repeatable(ctx)?;
+                }
+                Ok(Observed::absent())
+            }
             LostCreateOutcome::Resent(found) => Ok(Observed::Present(found)),
             LostCreateOutcome::Known(id) => {
                 let prior = Prior {
@@ -395,10 +419,10 @@ impl Provider for HttpProvider {
 
     async fn request_timeout(
         &self,
-        _ctx: &CallContext,
+        ctx: &CallContext,
         request: ReadRequest<'_>,
     ) -> Result<Duration, Failure> {
-        Ok(spec_for_read(&request)?.timeout)
+        Ok(spec_for_read(ctx, &request)?.timeout)
     }
 
     async fn duplicates(

@@ -4,6 +4,8 @@
 //! instance. The record still lets the provider find and delete the object. If no record exists,
 //! the create never started on this host.
 
+use std::path::PathBuf;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
@@ -21,8 +23,24 @@ pub(crate) struct InstanceRecords {
 
 impl InstanceRecords {
     fn record(self, ctx: &CallContext, name: &str) -> HostRecord {
-        let name = &digest(name.as_bytes())[..32];
-        HostRecord::at(&ctx.host_dir, format!("{}/{name}", self.kind))
+        HostRecord::at(&ctx.host_dir, self.relative_path(name))
+    }
+
+    fn relative_path(self, name: &str) -> String {
+        format!("{}/{}", self.kind, &digest(name.as_bytes())[..32])
+    }
+
+    /// Returns the path of the record for `ctx.instance_id`, for another process to create.
+    pub(crate) fn path(self, ctx: &CallContext) -> PathBuf {
+        ctx.host_dir.join(self.relative_path(&ctx.instance_id))
+    }
+
+    /// Returns whether this host has a record for `ctx.instance_id`, whatever its content.
+    pub(crate) fn exists(self, ctx: &CallContext) -> Result<bool, Failure> {
+        let stored = self.record(ctx, &ctx.instance_id).read_raw();
+        stored
+            .map(|stored| stored.is_some())
+            .map_err(|error| Failure::nothing_done(FailureClass::Transient, error.to_string()))
     }
 
     /// Durably writes the record for `ctx.instance_id`.

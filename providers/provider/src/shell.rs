@@ -63,6 +63,7 @@ impl ShellCommand {
             exclusive: true,
             log: None,
             log_key: None,
+            failure_marker: None,
         };
         let exit = guard::run(companion, ctx, command).await?;
         Ok(ShellExit {

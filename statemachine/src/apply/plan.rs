@@ -76,6 +76,10 @@ impl ApplyContext<'_> {
         let Some(id) = self.state.stack(stack).names.get(&item.name).copied() else {
             return;
         };
+        // A directive needs its instance under the resource's new name.
+        if item.directive.is_some() {
+            self.move_renamed(id);
+        }
         let planned_at = self.state.stack(stack).row.consent.planned_at;
         let is_same_plan =
             |grant: &Grant| grant.source() == GrantSource::Plan && grant.index() >= planned_at;

@@ -187,7 +187,8 @@ impl Detector {
 /// Returns the working directory for a package's tests, which is the package's directory in the
 /// source tree that `program` was built from.
 fn package_dir(program: &Path, package: &str) -> Option<PathBuf> {
-    let directory = package.strip_prefix("anneal-").unwrap_or(package);
+    let name = package.strip_prefix("anneal-").unwrap_or(package);
+    let directory = name.replacen("test-", "tests/", 1);
     let root = program
         .ancestors()
         .find(|above| above.join(super::tree::TREE).is_dir())?;

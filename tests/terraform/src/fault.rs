@@ -41,6 +41,9 @@ pub(crate) enum Fault {
     /// Fails without applying the change, and returns an incomplete state that omits the `secret`
     /// attribute. This fault also makes any change to `secret` require a replacement.
     FailWithPartialState,
+    /// Refuses a create because of `fault: unique`, with which `while_file` stands for a unique name
+    /// that a create takes and a delete frees.
+    NameTaken,
 }
 
 /// The operation being applied.
@@ -63,6 +66,14 @@ pub(crate) async fn active_fault(object: &Value, operation: Operation) -> Option
         _ => operation != Operation::Delete,
     };
     let file = text(object, "while_file").map(Path::new);
+    if let Some(name) = file.filter(|_| kind == "unique") {
+        let is_taken = match operation {
+            Operation::Create => std::fs::File::create_new(name).is_err(),
+            Operation::Update => false,
+            Operation::Delete => std::fs::remove_file(name).is_err(),
+        };
+        return is_taken.then_some(Fault::NameTaken);
+    }
     if !applies || file.is_some_and(|file| !file.exists()) {
         return None;
     }

@@ -343,6 +343,9 @@ impl Provider {
             Some(Fault::FailBefore) => {
                 return Err(error_diagnostic("rehearsed: nothing was done", None));
             }
+            Some(Fault::NameTaken) => {
+                return Err(error_diagnostic("EntityAlreadyExists: choose a name", None));
+            }
             Some(Fault::CrashBefore) => crash(),
             Some(Fault::FailWithPlan) => {
                 return Ok((

@@ -10,6 +10,7 @@ use anneal_client::{Client, Read, StackName, codes, v1};
 use anneal_hcl_config::address::InstanceAddress;
 
 use crate::address::shell_argument;
+use crate::output::held;
 use crate::output::{classify, text};
 
 /// Maximum number of distinct errors printed for a failed stack. If the stack has more, the user is
@@ -87,8 +88,9 @@ impl FailureReport {
         self.next_retry_ms = self.next_retry_ms.into_iter().chain(retry_ms).min();
         let is_held = !resource.held_action.is_empty();
         let is_undeleted = classify::cannot_be_deleted(&resource);
-        self.held += usize::from(is_held);
-        self.has_failures |= is_undeleted || resource.phase == "failed";
+        let is_protected = resource.reason_details.iter().any(held::is_protected);
+        self.held += usize::from(is_held && !is_protected);
+        self.has_failures |= is_undeleted || is_protected || resource.phase == "failed";
         if is_undeleted {
             self.undeleted.get_or_insert_with(|| resource.name.clone());
         }
@@ -233,6 +235,24 @@ mod tests {
         assert!(failures.only_needs_approval());
         assert!(text.contains("anneal stack approve web"), "{text}");
         assert!(!text.contains("resolve"), "{text}");
+    }
+
+    #[test]
+    fn protected_object_does_not_lead_to_approve() {
+        let mut protected = resource("db", "unwanted", "the object is protected");
+        protected.held_action = "delete".into();
+        protected.reason_details = vec![v1::CodedMessage {
+            code: "deletion_protected".into(),
+            ..Default::default()
+        }];
+        let mut failures = FailureReport::default();
+        failures.add_resource(protected);
+        let text = failures.text(&StackName::new("web"));
+        assert!(!failures.only_needs_approval());
+        assert!(
+            text.contains("protected") && !text.contains("approve"),
+            "{text}"
+        );
     }
 
     #[test]

@@ -24,6 +24,14 @@ pub(super) fn to_plan(
     // A deposed object needs no permit, but its item makes the apply wait for the deletion.
     let deposed = (stored.iter()).filter(|it| it.is_deposed && !plan.postponed.contains(&it.id));
     items.extend(deposed.map(|it| PlanItem::new(it.name.as_str(), ActionSet::NONE)));
+    // A tainted object does not move with its resource, and is deleted under its old name.
+    let tainted = stored.iter().filter(|it| it.is_tainted);
+    let tainted: HashMap<u64, &str> = tainted.map(|it| (it.id, it.name.as_str())).collect();
+    items.extend(planned.iter().filter_map(|it| {
+        let old_name = tainted.get(&it.instance?).filter(|old| **old != it.name)?;
+        let is_replaced = matches!(it.action, InstanceAction::Replace { .. });
+        is_replaced.then(|| PlanItem::new(*old_name, ActionSet::DELETE))
+    }));
     let old_names = stored.iter().map(|it| (it.id, it.name.as_str()));
     let new_names = (planned.iter()).filter_map(|it| Some((it.instance?, it.name.as_str())));
     let names: HashMap<u64, &str> = old_names.chain(new_names).collect();

@@ -141,6 +141,13 @@ impl Planner<'_> {
         if change.action == "delete" && self.had_own_protection(name) {
             return Some(Rejection::ResourceProtected { name: name.clone() }.into());
         }
+        if change.was_removed_earlier && self.policy(name).protect {
+            return Some(SubmitError::Argument(format!(
+                "{name} is no longer declared, but its object is protected: declare the resource \
+                 again, or rename it with `moved`; to delete the object, apply the declaration \
+                 without `protect` first"
+            )));
+        }
         let is_replaced = change.action == "replace"
             || (change.may_be_replaced
                 && (change.follows_replacement || !self.stays_protected(name)));

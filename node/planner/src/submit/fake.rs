@@ -206,6 +206,10 @@ impl StackReader for FakeStore {
         BTreeMap::new()
     }
 
+    fn undeleted_type(&self, _: StackId, _: &str) -> Option<Text> {
+        None
+    }
+
     fn feature_level(&self) -> u32 {
         anneal_statemachine::level::NEWEST
     }

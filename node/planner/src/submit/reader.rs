@@ -94,6 +94,10 @@ pub trait StackReader: Send + Sync {
     /// Returns whether `resource` has, or may have, an object.
     fn may_exist(&self, stack: StackId, resource: &str) -> bool;
 
+    /// Returns the type of an intact object that `resource` still has although an earlier revision
+    /// removed the resource.
+    fn undeleted_type(&self, stack: StackId, resource: &str) -> Option<Text>;
+
     /// Returns the cluster's feature level.
     fn feature_level(&self) -> u32;
 

@@ -36,11 +36,23 @@ pub(crate) fn detect_renames(
     moved: &Moved,
     difference: &mut Difference,
 ) -> Result<(), SubmitError> {
-    if difference.remove.is_empty() {
+    if difference.remove.is_empty() && moved.is_empty() {
         return Ok(());
     }
     let types = new_types(stored, current, difference);
     let mut moves = explicit_moves(stored, current, moved, difference, &types)?;
+    // An earlier revision may have removed the old resource without deleting its object yet.
+    for (old, new) in moved {
+        let (old, new) = (Text::from(old.as_str()), Text::from(new.as_str()));
+        let is_free = |name| !types.contains_key(name) && !difference.remove.contains(name);
+        let is_movable = types.get(&new).is_some_and(|type_name| {
+            stored.undeleted_type(current.id, &old).as_ref() == Some(type_name)
+        });
+        if is_movable && !moves.contains_key(&new) && is_free(&old) {
+            difference.remove.push(old.clone());
+            moves.insert(new, old);
+        }
+    }
     let moved_names: HashSet<Text> = moves.values().cloned().collect();
     let mut by_identity: HashMap<ObjectIdentity, Vec<Text>> = HashMap::new();
     for name in difference

@@ -121,6 +121,17 @@ impl StackReader for Replica {
         super::members::health(self, stack, group)
     }
 
+    fn undeleted_type(&self, stack: StackId, resource: &str) -> Option<Text> {
+        self.read(|state| {
+            let resource = state.resource(state.resource_named(stack, resource)?)?;
+            let is_removed = resource.desired.is_none_or(|it| it.definition.is_none());
+            let current = resource
+                .current
+                .filter(|it| is_removed && it.row.is_restorable())?;
+            Some(state.definition(current.row.definition)?.0.clone())
+        })
+    }
+
     fn feature_level(&self) -> u32 {
         self.read(StateMachine::feature_level)
     }

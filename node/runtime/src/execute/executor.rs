@@ -217,6 +217,7 @@ impl Executor {
         let r#type = request.snapshot.assignment.type_name.to_string();
         let action = request.snapshot.assignment.action.to_string();
         let remarks = progress.remarks(&request);
+        let is_delete = request.snapshot.assignment.action == Action::Delete;
         let subject = (
             request.snapshot.assignment.stack,
             request.snapshot.assignment.instance,
@@ -252,6 +253,10 @@ impl Executor {
         };
         METRICS.record_action(labels, elapsed);
         traced.end(&result);
+        // Only `Done` can carry remarks, such as the id of a possible duplicate.
+        if is_delete && remarks.is_some() && result == ActionResult::Gone {
+            result = ActionResult::Done(Default::default());
+        }
         if let ActionResult::Done(done) = &mut result {
             done.remark = remarks;
         }

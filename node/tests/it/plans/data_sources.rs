@@ -6,7 +6,8 @@ use std::sync::{Arc, Mutex};
 use serde_json::{Value, json};
 use tokio::task::JoinHandle;
 
-use super::{Fixture, group, object, rejection};
+use super::{Fixture, STACK, group, object, rejection, submission};
+use crate::service::id;
 
 /// An HTTP service that answers every request with the same JSON document.
 pub(super) struct Service {
@@ -108,4 +109,35 @@ async fn result_that_no_change_uses_does_not_make_a_plan_stale() {
     let mut effects = fixture.apply(&plan).await;
     effects.sort();
     assert_eq!(effects, ["update server", "update stamped"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn apply_stores_the_planned_result_instead_of_reading_again() {
+    let service = Service::start(json!({"value": 1, "time": 0})).await;
+    let resources =
+        json!({"lookup": service.lookup(), "server": object(json!({"size": looked_up()}))});
+    let fixture = Fixture::with(&resources).await;
+    let client = &fixture.server.client;
+    service.set("value", json!(2));
+    let plan = fixture.plan(&resources).await;
+    client.pause_cluster(&id()).await.unwrap();
+    let reply = fixture.submit(&plan).await.unwrap();
+    service.set("value", json!(3));
+    client.resume_cluster(&id()).await.unwrap();
+    fixture.server.wait_converged(STACK, &reply).await;
+    let size = || {
+        fixture
+            .cloud
+            .state()
+            .objects
+            .values()
+            .next()
+            .unwrap()
+            .properties["size"]
+            .clone()
+    };
+    assert_eq!(size(), 2);
+
+    fixture.converge(&submission(&resources)).await;
+    assert_eq!(size(), 3);
 }

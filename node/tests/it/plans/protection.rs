@@ -1,8 +1,10 @@
 //! Tests that protection rejects a destructive change before any part of the change is applied.
 
-use anneal_client::{PlanOptions, Read, StackName, Submission};
+use anneal_client::{PlanOptions, Read, StackName, Submission, v1};
+use anneal_test_support::eventually_async;
 use serde_json::{Value, json};
 
+use super::cloud::IMPOSSIBLE;
 use super::{Fixture, STACK, capacity_of, document, id_of, object, options, rejection, submission};
 use crate::service::{id, up};
 
@@ -174,4 +176,31 @@ async fn protection_can_be_lifted_while_a_replacement_is_pending() {
     fixture.fail(&resources(2, true)).await;
     let plan = fixture.plan(&resources(2, false)).await;
     assert_eq!(fixture.apply(&plan).await, ["create disk", "delete disk"]);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn protected_object_that_a_rollback_leaves_behind_can_be_moved_but_not_deleted() {
+    let fixture = Fixture::with(&json!({})).await;
+    let mut failing = disk("a", true);
+    failing["server"] = object(json!({"zone": IMPOSSIBLE, "image": id_of("disk")}));
+    let mut change = submission(&failing);
+    change.options.set_on_failure(v1::OnFailure::Rollback);
+    fixture.server.client.submit(&change).await.unwrap();
+    eventually_async("the deletion is held", async || {
+        fixture.held(STACK).await == ["delete disk"]
+    })
+    .await;
+    fixture.cloud.take_effects();
+
+    let plan = fixture.plan(&json!({})).await;
+    assert!(plan.resources["disk"].because.contains("would be rejected"));
+    let (_, message) = rejection(fixture.submit(&plan).await);
+    assert!(message.contains("its object is protected"), "{message}");
+
+    let mut template = document(&json!({"volume": disk("a", true)["disk"]}));
+    template["moved"] = json!({"disk": "volume"});
+    let plan = fixture.try_plan(up(STACK, &template.to_string()), PlanOptions::default());
+    let plan = plan.await.unwrap();
+    assert_eq!(plan.actions(), ["take_back volume"]);
+    assert_eq!(fixture.apply(&plan).await, [""; 0]);
 }

@@ -8,6 +8,7 @@ use anneal_test_support::eventually_async;
 use serde_json::json;
 
 use super::{Fixture, STACK, document, group, id_of, object, options, rejection, submission};
+use crate::service::id;
 
 fn stored_template() -> Submission {
     Submission::new(v1::Verb::Update, StackName::new(STACK), Text::new("", ""))
@@ -157,4 +158,20 @@ async fn validation_of_a_partial_update_uses_stored_parameters_and_reads_no_obje
         assert_eq!(codes, expected);
     }
     assert_eq!(fixture.cloud.state().reads, reads);
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn plan_for_a_new_stack_is_stale_once_that_stack_is_abandoned() {
+    let (fixture, resources) = (Fixture::new().await, json!({"disk": object(json!({}))}));
+    let plan = fixture.plan(&resources).await;
+    assert_eq!(fixture.apply(&plan).await, ["create disk"]);
+    let (client, stack) = (&fixture.server.client, StackName::new(STACK));
+    client.abandon_stack(&id(), &stack, None).await.unwrap();
+    eventually_async("the stack is gone", async || {
+        client.show_stack(&stack, Default::default()).await.is_err()
+    })
+    .await;
+    assert_eq!(rejection(fixture.submit(&plan).await).0, "plan_stale");
+    let plan = fixture.plan(&resources).await;
+    assert_eq!(fixture.apply(&plan).await, ["create disk"]);
 }

@@ -11,7 +11,7 @@ use super::ownership::{
 };
 use super::schema::{ENDED_ATTRIBUTE, on_change};
 use super::spec::CommandSpec;
-use super::{CommandProvider, RECORDS};
+use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
 use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass, FailureEffect};
 use crate::guard::{self, BackgroundProcess, CommandExit, GuardedCommand, Termination};
@@ -71,6 +71,7 @@ impl CommandProvider {
             exclusive: ctx.fencing_token > 0,
             log: output.as_ref().map(|output| output.path.clone()),
             log_key: output.as_ref().and_then(|output| output.key.clone()),
+            failure_marker: (invocation.action == "create").then(|| FAILURE_MARKERS.path(ctx)),
         };
         let ended = guard::run(&self.companion, ctx, command).await;
         if let Some(output) = output {
@@ -99,6 +100,7 @@ impl CommandProvider {
             ours: Some(ours),
             ..spec
         };
+        FAILURE_MARKERS.remove(ctx);
         RECORDS.save(ctx, &spec)?;
         let run = Invocation {
             action: "create",
@@ -313,6 +315,11 @@ impl CommandProvider {
         {
             release_ownership(ctx, &spec, prior.physical_id);
             RECORDS.remove(ctx);
+            ctx.remark(&format!(
+                "`delete` failed and `read` finds no object, so {} is assumed to be gone; if both \
+                 commands failed because of an outage, delete the object by hand",
+                prior.physical_id.unwrap_or("the object")
+            ));
             return Ok(Applied::Gone);
         }
         let physical_id = prior.physical_id.unwrap_or(&ctx.idempotency_key).to_owned();

@@ -5,8 +5,8 @@
 //! The instance owns the object only if it was absent at that point. The result is recorded before
 //! `create` starts, so that a later probe can use it.
 //!
-//! A failed `create` needs stronger evidence, because the cleanup deletes the object. `read` can
-//! miss an object during an outage, and `create` then fails precisely because the object exists.
+//! A failed `create` needs stronger evidence: the ownership tag that `read` prints. `read` can miss
+//! an object during an outage, and `create` then fails precisely because the object exists.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use serde::{Deserialize, Serialize};
 
 use super::actions::physical_id_of;
 use super::spec::CommandSpec;
-use super::{CommandProvider, RECORDS};
+use super::{CommandProvider, FAILURE_MARKERS, RECORDS};
 use crate::call::CallContext;
 use crate::failure::{Failure, FailureClass};
 use crate::guard::CommandExit;
@@ -44,7 +44,7 @@ pub(super) enum ReadOutcome {
 /// whether the object already exists. This enum says how to proceed.
 pub(super) enum CreateCheck {
     /// Run the `create` command. `ours` is `true` if `read` confirmed that the object does not
-    /// exist yet. Any object found later then belongs to this instance.
+    /// exist yet.
     Run { ours: bool },
     /// Skip the `create` command, and return this result to the engine instead, for example a
     /// conflict with an existing object.
@@ -114,6 +114,11 @@ impl CommandProvider {
     }
 }
 
+/// Returns whether the attributes that `read` printed name this instance as the object's owner.
+fn is_tagged(ctx: &CallContext, printed: &Values) -> bool {
+    (printed.get(OWNER_ATTRIBUTE)).is_some_and(|owner| *owner == ctx.instance_id)
+}
+
 /// Classifies the `failure` of a `create` command, after which `read` found an object and printed
 /// the attributes `printed`.
 ///
@@ -127,9 +132,8 @@ pub(super) fn found_after_failed_create(
     failure: Failure,
 ) -> Failure {
     let was_absent = spec.ours == Some(true);
-    let is_tagged = (printed.get(OWNER_ATTRIBUTE)).is_some_and(|owner| *owner == ctx.instance_id);
     // Without a `delete` command, the cleanup destroys nothing and only lets `create` run again.
-    if was_absent && (is_tagged || spec.delete.is_none()) {
+    if is_tagged(ctx, printed) || (was_absent && spec.delete.is_none()) {
         return Failure::left_behind(failure.class, object, failure.message);
     }
     if spec.delete.is_none() {
@@ -211,20 +215,21 @@ pub(super) async fn lock_for_create(
 }
 
 /// Decides whether an existing object belongs to this instance, after its `create` command was
-/// interrupted with an unknown outcome.
+/// interrupted with an unknown outcome. `printed` holds the attributes that `read` printed.
 pub(super) fn determine_ownership(
     ctx: &CallContext,
     spec: &CommandSpec,
+    printed: &Values,
 ) -> Result<ObjectOwnership, Failure> {
     let attempt = RECORDS.load::<CommandSpec>(ctx)?;
     Ok(match attempt.map(|attempt| attempt.ours) {
-        _ if spec.adopt => ObjectOwnership::Ours,
+        _ if spec.adopt || is_tagged(ctx, printed) => ObjectOwnership::Ours,
         // `Some(Some(true))`: the object did not exist before `create` ran, so `create` produced
         // it.
         //
         // `Some(None)`: the record is from Anneal's first release, which had no `ours` field. Keep
         // that release's behavior, which was to always claim the object.
-        Some(None | Some(true)) => ObjectOwnership::Ours,
+        Some(None | Some(true)) if !FAILURE_MARKERS.exists(ctx)? => ObjectOwnership::Ours,
         // The interrupted call ran on this host, and would have saved a record before running
         // `create`. No record exists, so `create` never started and cannot have produced this
         // object.
@@ -232,13 +237,13 @@ pub(super) fn determine_ownership(
         // The object's origin is uncertain. Treat the object as ours anyway if the resource has no
         // `delete` command, because Anneal can then never delete it.
         _ if spec.delete.is_none() => ObjectOwnership::Ours,
-        None | Some(Some(false)) => ObjectOwnership::Unknown,
+        _ => ObjectOwnership::Unknown,
     })
 }
 
-/// Records that an interrupted `create` command turned out to have created no object. If an object
-/// appears later, this instance will then not claim it.
-pub(super) fn record_absence(ctx: &CallContext) -> Result<(), Failure> {
+/// Records that an interrupted `create` command created no object, or none that is provably its
+/// own. From then on, only an ownership tag lets this instance claim an object.
+pub(super) fn withdraw_claim(ctx: &CallContext) -> Result<(), Failure> {
     let attempt = RECORDS.load::<CommandSpec>(ctx)?;
     if let Some(mut attempt) = attempt.filter(|attempt| attempt.ours == Some(true)) {
         attempt.ours = Some(false);

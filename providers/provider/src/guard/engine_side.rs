@@ -51,6 +51,9 @@ pub(crate) struct GuardedCommand {
     pub(crate) log: Option<PathBuf>,
     /// The key that encrypts the log.
     pub(crate) log_key: Option<WriteKey>,
+    /// A file that the guard creates if the command exits with an error, before releasing the
+    /// instance lock. The file shows the failure even if the engine never receives the guard's report.
+    pub(crate) failure_marker: Option<PathBuf>,
 }
 
 /// The result of a guarded command. The command's process group has also terminated.
@@ -92,6 +95,7 @@ pub(crate) async fn run(
         working_directory: command.working_directory,
         log: command.log,
         log_key: command.log_key,
+        failure_marker: command.failure_marker,
         sandbox: Sandbox::current().process()?,
     };
     let mut guard = Command::new(&companion.program);

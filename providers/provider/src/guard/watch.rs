@@ -2,7 +2,7 @@
 
 use std::fs;
 use std::io::{self, BufRead, BufReader, PipeReader, Write};
-use std::os::unix::fs::PermissionsExt;
+use std::os::unix::fs::{DirBuilderExt, PermissionsExt};
 use std::os::unix::process::CommandExt;
 use std::path::Path;
 use std::process::{Child, Command, ExitCode, Stdio};
@@ -179,6 +179,12 @@ fn run_guarded(
 
     let end = wait_for_stop(request, inbox, lease_end);
     let exited = matches!(end, StopReason::CommandExited);
+    if let Some(marker) = &request.failure_marker
+        && has_failed(group)
+    {
+        // The report below also carries the exit code, so a write error is not fatal.
+        let _ = create_marker(marker);
+    }
     let mut background = match exited {
         true => background_processes(group),
         false => Vec::new(),
@@ -225,6 +231,21 @@ fn run_guarded(
         error_tail: errors.masked_text(ERROR_TAIL_BYTES, &mask),
         left: background,
     })
+}
+
+/// Returns `true` if `command` has already exited with an error. Does not reap the process.
+fn has_failed(command: Pid) -> bool {
+    let options = WaitIdOptions::EXITED | WaitIdOptions::NOWAIT | WaitIdOptions::NOHANG;
+    let status = waitid(WaitId::Pid(command), options);
+    matches!(status, Ok(Some(status)) if status.exit_status().is_some_and(|code| code != 0))
+}
+
+fn create_marker(path: &Path) -> io::Result<()> {
+    if let Some(directory) = path.parent() {
+        let mut builder = fs::DirBuilder::new();
+        builder.recursive(true).mode(0o700).create(directory)?;
+    }
+    fs::write(path, [])
 }
 
 /// Starts the command through the `guard-start` wrapper, which checks the lease just before

@@ -219,10 +219,14 @@ impl HttpProvider {
             return Ok(Applied::Deleted);
         };
         let response = self.send(ctx, &spec, action, prior.physical_id).await?;
-        match () {
-            () if action.expects(response.status) => Ok(Applied::Deleted),
-            () if response.is_not_found() => Ok(Applied::Gone),
-            () => Err(response.failure("delete")),
+        if response.is_not_found() {
+            let id = spec.id_or_url(prior.physical_id);
+            self.after_delete_not_found(ctx, (&spec, action), &id, &response)
+                .await
+        } else if action.expects(response.status) {
+            Ok(Applied::Deleted)
+        } else {
+            Err(response.failure("delete"))
         }
     }
 }

@@ -37,6 +37,9 @@ pub(super) struct Candidate {
     pub(super) id: String,
     /// Whether the object's ownership tag names this instance. `None` if the object has no tag.
     pub(super) ours: Option<bool>,
+    /// Like `ours`, but accepts the idempotency key of any create of this instance, not only the
+    /// key of the current call.
+    pub(super) of_any_attempt: Option<bool>,
     /// Whether the object's ownership tag names any instance of this cluster.
     pub(super) of_this_cluster: bool,
     /// Whether the object's ownership tag names a cluster from which this cluster was restored.
@@ -118,12 +121,18 @@ impl HttpSpec {
         let body = own.or(self.body.as_ref()).or(self.partial_body.as_ref());
         let is_ours =
             |placeholder: &str, actual: &str| actual == placeholders.expand_text(placeholder);
+        let key_prefix = format!("{}-create-", ctx.instance_id);
+        let of_any_attempt = |placeholder: &str, actual: &str| {
+            is_ours(placeholder, actual)
+                || (placeholder == "{key}" && actual.starts_with(&key_prefix))
+        };
         let of_this_cluster = |_: &str, actual: &str| ctx.is_of_this_cluster(actual);
         let of_predecessor = |_: &str, actual: &str| ctx.is_of_predecessor(actual);
         let desired = self.desired();
         Candidate {
             id,
             ours: body.and_then(|body| check_tags(body, object, is_ours)),
+            of_any_attempt: body.and_then(|body| check_tags(body, object, of_any_attempt)),
             of_this_cluster: body.and_then(|body| check_tags(body, object, of_this_cluster))
                 == Some(true),
             of_predecessor: body.and_then(|body| check_tags(body, object, of_predecessor))
@@ -138,6 +147,12 @@ impl HttpSpec {
 }
 
 impl Finder {
+    /// Returns whether status 404 or 410 means that no object matches. A list exists even if it is
+    /// empty, so a `find` request must opt in through `expected`.
+    pub(super) fn accepts_not_found(&self) -> bool {
+        !self.lists || self.action.expects(404) || self.action.expects(410)
+    }
+
     fn at(action: RequestSpec) -> Self {
         Self {
             by_tag: contains_tag_placeholder(&action.path),

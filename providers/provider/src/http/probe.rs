@@ -6,6 +6,7 @@
 
 use serde_json::Value;
 
+use super::absence::FIND_NOT_FOUND;
 use super::exchange::ApiResponse;
 use super::ownership::{Candidate, Finder, filter_owned, with_original_token};
 use super::spec::{HttpSpec, RequestSpec};
@@ -83,6 +84,22 @@ impl HttpProvider {
         spec: &HttpSpec,
         finder: &Finder,
     ) -> Result<Vec<Candidate>, Failure> {
+        match self.try_search(ctx, spec, finder).await? {
+            Some(found) => Ok(found),
+            None if finder.accepts_not_found() => Ok(Vec::new()),
+            None => Err(Failure::cannot_tell(format!(
+                "cannot tell whether the object exists: {FIND_NOT_FOUND}"
+            ))),
+        }
+    }
+
+    /// Like [`Self::search`], but returns `None` if the response has status 404 or 410.
+    pub(super) async fn try_search(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        finder: &Finder,
+    ) -> Result<Option<Vec<Candidate>>, Failure> {
         let action = &finder.action;
         if finder.lists {
             spec.validate_id_pointers()
@@ -90,8 +107,8 @@ impl HttpProvider {
         }
         let sent = self.send(ctx, spec, action, None).await;
         let response = sent.map_err(without_effect)?;
-        if response.is_not_found() && !action.expects(response.status) {
-            return Ok(Vec::new());
+        if response.is_not_found() && (finder.lists || !action.expects(response.status)) {
+            return Ok(None);
         }
         if !action.expects(response.status) {
             return Err(without_effect(response.failure("find")));
@@ -124,7 +141,8 @@ impl HttpProvider {
             })?;
             Ok(spec.candidate(ctx, id, object))
         };
-        items.iter().map(to_candidate).collect()
+        let found: Result<_, Failure> = items.iter().map(to_candidate).collect();
+        found.map(Some)
     }
 
     /// Resends the create with the same idempotency key. The server applies the create at most
@@ -139,12 +157,11 @@ impl HttpProvider {
         let response = self.send(ctx, spec, &create, None).await?;
         if !create.expects(response.status) {
             return match response.status {
-                // The create endpoint does not exist, so the object cannot exist either.
-                404 | 410 => Ok(LostCreateOutcome::Absent),
                 // This rejection does not reveal the outcome of the first request. That request may
                 // have been rejected too. Or it may have created the object, and the server now
-                // objects to the reused idempotency key or the duplicate name.
-                400 | 412 | 422 => Err(Failure::cannot_tell(format!(
+                // objects to the reused idempotency key or the duplicate name. A 404 or 410 may
+                // come from a proxy during an outage.
+                400 | 404 | 410 | 412 | 422 => Err(Failure::cannot_tell(format!(
                     "{}\nThe first request may have created the object; run `anneal resource \
                      resolve` to specify whether it exists",
                     response.failure("repeated create")

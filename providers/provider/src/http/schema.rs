@@ -90,7 +90,8 @@ pub(super) fn schema() -> TypeSchema {
         action(
             "delete",
             "The request that deletes the object. The method defaults to DELETE. Status 404 \
-             or 410 means that the object was already deleted.",
+             or 410 means that the object was already deleted, unless `find` or `read` casts \
+             doubt on that.",
             None,
         ),
         action(

@@ -47,6 +47,10 @@ pub(super) struct HttpSpec {
     /// The fields of the template's body that the server echoed after the last write. If such a
     /// field disappears, the object has drifted.
     pub(super) seen_fields: Vec<String>,
+    /// The idempotency key of the create. Stored only if the `find` request contains `{key}`,
+    /// because every later action has another key, with which `find` matches nothing.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub(super) create_key: Option<String>,
     /// The request body of an interrupted create, with null for values that are no longer known.
     /// Used only to locate the field that holds the ownership tag, and never sent to the server.
     #[serde(skip)]
@@ -99,6 +103,7 @@ impl HttpSpec {
             ca_file: optional_text(properties, "ca_file")?,
             made_of: Some(PropertyDigests::of(properties)),
             seen_fields: Vec::new(),
+            create_key: None,
             partial_body: None,
         };
         if spec.create.is_none() && spec.read.is_none() {

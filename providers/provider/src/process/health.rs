@@ -238,6 +238,7 @@ impl HealthProbe {
                     exclusive: false,
                     log: None,
                     log_key: None,
+                    failure_marker: None,
                 };
                 let ended = guard::run(companion, ctx, command)
                     .await

@@ -5,7 +5,8 @@ use std::fs;
 use std::path::PathBuf;
 
 use crate::support::{
-    Call, Host, create, delete, expect_done, expect_present, failed_probe, prior, probe, values,
+    Call, Host, Remarks, create, delete, expect_done, expect_present, failed_probe, prior, probe,
+    values,
 };
 use anneal_provider::{
     ActionKind, Aim, Applied, ApplyRequest, CommandProvider, Companion, Failure, FailureEffect,
@@ -62,7 +63,10 @@ async fn interrupt_create(
     more: Value,
 ) -> Values {
     let mut wanted = directory(path, more);
-    let cut_off = json!(format!("mkdir {path} && sleep 1000"));
+    let tag = format!("echo $ANNEAL_INSTANCE_ID > {path}.new/owner");
+    let cut_off = json!(format!(
+        "mkdir {path}.new && {tag} && mv {path}.new {path} && sleep 1000"
+    ));
     wanted.insert("create".to_owned(), cut_off);
     tokio::select! {
         ended = create(provider, call, COMMAND, &wanted) => panic!("the command should hang, but returned {ended:?}"),
@@ -187,10 +191,13 @@ async fn delete_tainted(
 async fn probe_distinguishes_lost_create_from_existing_object() {
     let (host, provider) = (Host::new(), provider());
     let path = host.path("made");
-    let wanted = interrupt_create(&provider, &host.call("1", 1), &path, json!({})).await;
+    let tagged = json!({"read": read_owner(&path)});
+    let wanted = interrupt_create(&provider, &host.call("1", 1), &path, tagged).await;
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     let observed = expect_present(probe(&provider, &host.call("1", 2), COMMAND, aim).await);
     assert!(observed.as_aimed);
+    // The tag is proof even on a host that has no record of the create.
+    expect_present(probe(&provider, &Host::new().call("1", 2), COMMAND, aim).await);
     assert_eq!(
         delete(&provider, &host.call("1", 3), COMMAND, &observed.made).await,
         Ok(Applied::Deleted)
@@ -217,11 +224,44 @@ async fn probe_distinguishes_lost_create_from_existing_object() {
 }
 
 #[tokio::test]
+async fn crash_after_a_failed_create_does_not_claim_an_object_that_read_missed() {
+    let (host, provider) = (Host::new(), provider());
+    let path = foreign_directory(&host);
+    let [online, hangs] = ["online", "hangs"].map(|name| host.path(name));
+    let outage = format!("test -e {online} || {{ touch {online}; exit 1; }}");
+    let hang = format!("test -e {hangs} || {{ touch {hangs}; sleep 1000; }}");
+    let more = json!({"read": format!("{outage}; {hang}; test -d {path}")});
+    let (wanted, call) = (directory(&path, more), host.call("1", 1));
+    tokio::select! {
+        ended = create(&provider, &call, COMMAND, &wanted) => panic!("the command should hang, but returned {ended:?}"),
+        () = eventually_async("the command hangs", async || fs::exists(&hangs).unwrap()) => {}
+    }
+    let aim = Aim::new(ActionKind::Create, Some(&wanted));
+    let failure = failed_probe(&provider, &host.call("1", 2), COMMAND, aim).await;
+    assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
+    expect_conflict(&provider, &host.call("1", 3), &wanted).await;
+    assert!(is_untouched(&path));
+}
+
+#[tokio::test]
+async fn failure_of_an_earlier_attempt_does_not_disown_an_interrupted_create() {
+    let (host, provider) = (Host::new(), provider());
+    let path = host.path("made");
+    let failing = directory(&path, json!({"create": "exit 3"}));
+    create(&provider, &host.call("1", 1), COMMAND, &failing)
+        .await
+        .unwrap_err();
+    let wanted = interrupt_create(&provider, &host.call("1", 2), &path, json!({})).await;
+    let aim = Aim::new(ActionKind::Create, Some(&wanted));
+    expect_present(probe(&provider, &host.call("1", 3), COMMAND, aim).await);
+}
+
+#[tokio::test]
 async fn object_appearing_after_absent_probe_is_foreign() {
     let (host, provider) = (Host::new(), provider());
     let path = host.path("orders");
     let wanted = interrupt_create(&provider, &host.call("1", 1), &path, json!({})).await;
-    fs::remove_dir(&path).unwrap();
+    fs::remove_dir_all(&path).unwrap();
     let aim = Aim::new(ActionKind::Create, Some(&wanted));
     let observed = probe(&provider, &host.call("1", 2), COMMAND, aim).await;
     assert_eq!(observed, Observed::absent());
@@ -366,14 +406,18 @@ async fn tainted_object_from_first_release_is_not_deleted() {
 }
 
 #[tokio::test]
-async fn failed_delete_of_missing_object_reports_gone() {
+async fn failed_delete_of_missing_object_succeeds_with_a_remark() {
     let (host, provider) = (Host::new(), provider());
     let path = host.path("made");
     let wanted = directory(&path, json!({}));
     let created = expect_done(create(&provider, &host.call("1", 1), COMMAND, &wanted).await);
     fs::remove_dir(&path).unwrap();
+    let mut call = host.call("1", 2);
+    let remarks = Remarks::of(&mut call);
     assert_eq!(
-        delete(&provider, &host.call("1", 2), COMMAND, &created).await,
+        delete(&provider, &call, COMMAND, &created).await,
         Ok(Applied::Gone)
     );
+    let remarks = remarks.text();
+    assert!(remarks.contains(&created.physical_id), "{remarks}");
 }

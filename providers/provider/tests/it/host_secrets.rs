@@ -136,7 +136,7 @@ fn blocking_command(host: &Host) -> Values {
     );
     values(json!({
         "create": script,
-        "read": format!("test -e {go} # {SECRET}"),
+        "read": format!(r#"test -e {go} && echo '{{"anneal_instance_id": "'$ANNEAL_INSTANCE_ID'"}}' # {SECRET}"#),
         "delete": format!("rm {go} # {SECRET}"),
         "environment": {"PASSWORD": SECRET},
     }))

@@ -260,8 +260,13 @@ async fn lost_create_is_probed_by_resending_idempotency_key() {
         .unwrap();
 
     // The probe resends the create request to learn whether the first attempt succeeded. A
-    // rejection is inconclusive: the server may be refusing to create the same object twice.
-    for status in [StatusCode::BAD_REQUEST, StatusCode::UNPROCESSABLE_ENTITY] {
+    // rejection is inconclusive: the server may be refusing to create the same object twice, and a
+    // 404 may come from a proxy.
+    for status in [
+        StatusCode::BAD_REQUEST,
+        StatusCode::NOT_FOUND,
+        StatusCode::UNPROCESSABLE_ENTITY,
+    ] {
         api.lock().unwrap().fail_before = Some(status.into_response());
         let failure = failed_probe(&provider, &host.call("2", 4), HTTP, aim).await;
         assert_eq!(failure.verdict, FailureEffect::CannotTell, "{failure}");
@@ -270,13 +275,6 @@ async fn lost_create_is_probed_by_resending_idempotency_key() {
             "{failure}"
         );
     }
-    // The probe resends the create. A 404 response means that the REST collection does not exist,
-    // so the object cannot exist either.
-    api.lock().unwrap().fail_before = Some(StatusCode::NOT_FOUND.into_response());
-    assert_eq!(
-        probe(&provider, &host.call("2", 4), HTTP, aim).await,
-        Observed::absent()
-    );
     api.lock().unwrap().fail_before = Some(StatusCode::UNAUTHORIZED.into_response());
     let failure = failed_probe(&provider, &host.call("2", 5), HTTP, aim).await;
     assert_eq!(failure.class, FailureClass::Permanent);

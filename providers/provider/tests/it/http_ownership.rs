@@ -23,20 +23,22 @@ const HTTP: &str = "Anneal::Http";
 /// A fake REST API that stores objects by path. Names are not unique. A request takes effect only
 /// once per idempotency key, and reusing a key with a different body is an error.
 #[derive(Default)]
-struct FakeSite {
-    objects: BTreeMap<String, Value>,
+pub(crate) struct FakeSite {
+    pub(crate) objects: BTreeMap<String, Value>,
     keys: BTreeMap<String, (Value, String)>,
     /// Execute the next mutating request, but return an error.
-    drop_response: bool,
+    pub(crate) drop_response: bool,
     /// Return an error for the next mutating request without executing it.
     drop_request: bool,
     /// The number of upcoming reads that wrongly return 404.
     false_not_found: u32,
+    /// Answer 404 to every request, like a proxy that has lost its backend.
+    pub(crate) is_down: bool,
 }
 
 type Shared = Arc<Mutex<FakeSite>>;
 
-async fn serve() -> (String, Shared) {
+pub(crate) async fn serve() -> (String, Shared) {
     let site = Shared::default();
     let router = Router::new()
         .fallback(any(handle_request))
@@ -55,6 +57,9 @@ async fn handle_request(
     body: Bytes,
 ) -> Response {
     let mut site = site.lock().unwrap();
+    if site.is_down {
+        return StatusCode::NOT_FOUND.into_response();
+    }
     let changes = method != Method::GET;
     if changes && std::mem::take(&mut site.drop_request) {
         return StatusCode::BAD_GATEWAY.into_response();
@@ -145,7 +150,7 @@ fn page(url: &str, more: Value) -> Values {
 }
 
 /// Returns the properties of an object that is looked up by a non-unique name.
-fn named(url: &str, more: Value) -> Values {
+pub(crate) fn named(url: &str, more: Value) -> Values {
     let mut named = values(json!({
         "url": format!("{url}/things"), "body": {"name": "web"},
         "create": {}, "read": {"path": "/{id}"}, "delete": {"path": "/{id}"}, "find": {"path": "?name=web"},
@@ -155,7 +160,7 @@ fn named(url: &str, more: Value) -> Values {
     named
 }
 
-fn lost_create(properties: &Values) -> Aim<'_> {
+pub(crate) fn lost_create(properties: &Values) -> Aim<'_> {
     Aim::new(ActionKind::Create, Some(properties))
 }
 

@@ -10,6 +10,7 @@ mod guard;
 mod heat;
 mod host_secrets;
 mod http;
+mod http_leaks;
 mod http_ownership;
 mod http_transport;
 mod logs;

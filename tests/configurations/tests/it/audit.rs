@@ -28,10 +28,15 @@ fn each_rule_rejects_a_faulty_journal() {
 /// Seed 14 uses `.tf` files on three members, and has background drift repair, an approval and a
 /// failover. Release `9944062c` fails both seeds. After changing the auditor's random choices, pick
 /// seeds that cover the same steps.
+///
+/// Mutation tests set `ANNEAL_SIM_SEEDS`, which selects that many histories of full length instead.
 #[test]
 fn short_histories_break_no_rule() {
     let mut auditor = python();
-    auditor.args([".", "--seeds", "9,14", "--steps", "4"]);
+    match std::env::var("ANNEAL_SIM_SEEDS") {
+        Ok(count) => auditor.args([".", "--fail-fast", "--seeds", &format!("1-{count}")]),
+        Err(_) => auditor.args([".", "--seeds", "9,14", "--steps", "4"]),
+    };
     auditor.arg("--anneal").arg(binary());
     auditor.arg("--provider").arg(provider());
     assert_succeeds(&mut auditor);

@@ -41,6 +41,50 @@ fn drift_is_reported_and_then_repaired_by_apply() {
 }
 
 #[test]
+fn moved_resources_get_their_planned_repairs_and_replacements() {
+    let names = ["drifted", "forced", "tainted", "vanished"];
+    let project = applied(
+        &names[..]
+            .iter()
+            .filter(|name| **name != "tainted")
+            .map(|name| thing(name, "value = 1"))
+            .collect::<Vec<_>>(),
+    );
+    let fault = crate::order::fault(&project, "create").replace("fail_before", "fail_after");
+    project.write("tainted.tf", &thing("tainted", &fault));
+    project.fails(&["apply", "--yes"]);
+    crate::order::clear_fault(&project);
+    project.cloud.set_value("drifted", 9);
+    project.cloud.remove("vanished");
+    project.cloud.take_changes();
+
+    let moved = names.map(|name| {
+        let block = thing(name, "value = 1").replacen(name, &format!("new_{name}"), 1);
+        format!("{block}moved {{\n from = rehearsal_thing.{name}\n to = rehearsal_thing.new_{name}\n}}\n")
+    });
+    project.write("tainted.tf", "");
+    project.write("main.tf", &moved.concat());
+    project.ok(&[
+        "apply",
+        "--yes",
+        "--refresh",
+        "-replace=rehearsal_thing.new_forced",
+    ]);
+    let mut changes = project.cloud.take_changes();
+    changes.sort();
+    let expected = [
+        "create forced",
+        "create tainted",
+        "create vanished",
+        "delete forced",
+        "delete tainted",
+        "update drifted",
+    ];
+    assert_eq!(changes, expected);
+    project.assert_no_changes();
+}
+
+#[test]
 fn apply_recreates_many_vanished_objects() {
     let names = ["a", "b", "c", "d", "e", "f"];
     let project = applied(&names.map(|name| thing(name, "")));

@@ -263,7 +263,7 @@ fn plan_warns_that_a_deletion_with_an_unknown_outcome_continues() {
 }
 
 #[test]
-fn targeted_plan_must_include_an_unfinished_deletion() {
+fn targeted_plan_leaves_an_unfinished_deletion_alone() {
     let project = applied(&[]);
     let block = thing("a", &fault(&project, "delete"));
     apply_initial(&project, &[block.clone(), thing("c", "value = 1")]);
@@ -271,12 +271,10 @@ fn targeted_plan_must_include_an_unfinished_deletion() {
     project.fails(&["apply", "--yes"]);
     project.write("a.tf", &block);
     project.edit("value = 1", "value = 2");
-    let target_c = "-target=rehearsal_thing.c";
-    let error = project.fails(&["apply", "--yes", target_c]);
-    assert!(error.contains("omits rehearsal_thing.a"), "{error}");
-    project.ok(&["apply", "--yes", target_c, "-target=rehearsal_thing.a"]);
     clear_fault(&project);
-    assert_applies(&project, &[], &["update c"]);
+    project.ok(&["apply", "--yes", "-target=rehearsal_thing.c"]);
+    assert_eq!(project.cloud.take_changes(), ["update c"]);
+    assert_applies(&project, &[], &[]);
     assert_eq!(project.cloud.names(), ["a", "c"]);
 }
 

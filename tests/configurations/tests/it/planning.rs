@@ -317,3 +317,52 @@ fn plan_shows_recorded_drift_and_report_only_says_that_it_records_nothing() {
     project.ok(&["stack", "check", ROOT]);
     assert_eq!(project.actions(&[]), ["rehearsal_thing.a: update"]);
 }
+
+#[test]
+fn json_plan_has_the_form_of_a_templates_plan_and_masks_secrets() {
+    let source = |place: &str, password: &str| {
+        let body = format!("place = \"{place}\"\nsecret = \"secret-{place}\"");
+        let input = format!("{{ host = rehearsal_thing.a.id, password = {password}, port = 80 }}");
+        crate::lifecycle::thing("a", &body)
+            + &format!("resource \"terraform_data\" \"b\" {{\n triggers_replace = {input}\n}}\n")
+    };
+    let project = Project::new(&source("x", "\"plain-old\"")).with_provider();
+    let plan = |project: &Project| {
+        let text = project.ok(&["plan", "-o", "json"]).out;
+        for secret in ["secret-", "plain-old", "hidden-new"] {
+            assert!(!text.contains(secret), "{text}");
+        }
+        serde_json::from_str::<serde_json::Value>(&text).unwrap()
+    };
+    let first = plan(&project);
+    assert_eq!(
+        (&first["create"], &first["resources"][0]["action"]),
+        (&2.into(), &"create".into())
+    );
+    project.apply();
+
+    project.write("main.tf", &source("y", "sensitive(\"hidden-new\")"));
+    let second = plan(&project);
+    assert_eq!(second["replace"], 2);
+    let change = |resource: usize, property: &str| {
+        let mut changes = second["resources"][resource]["changes"]
+            .as_array()
+            .unwrap()
+            .iter();
+        changes
+            .find(|it| it["property"] == property)
+            .unwrap()
+            .clone()
+    };
+    let place = change(0, "place");
+    assert_eq!(
+        (&place["before"], &place["after"]),
+        (&"x".into(), &"y".into())
+    );
+    assert_eq!(place["forces_replacement"], true);
+    assert_eq!(change(0, "secret")["hidden"], true);
+    let triggers = change(1, "triggers_replace");
+    let after = serde_json::json!({"host": null, "password": "******", "port": 80});
+    assert_eq!(triggers["after"], after);
+    assert_eq!(triggers["unknown_paths"], serde_json::json!(["/host"]));
+}

@@ -91,6 +91,39 @@ fn target_leaves_a_half_finished_replacement_and_its_dependents_to_the_next_plan
     assert_applies(&project, &[], &["create a", "update b"]);
 }
 
+#[test]
+fn target_leaves_failed_deletions_to_the_next_plan() {
+    let blocks = |fault: &str, place: &str| {
+        let body = format!("place = \"{place}\"\n{fault}\n");
+        let first = format!("{body}lifecycle {{ create_before_destroy = true }}");
+        thing("deposed", &first) + &thing("replaced", &body)
+    };
+    let initial = |fault: &str| {
+        let removed = format!("refs = [rehearsal_thing.base.id]\n{fault}");
+        blocks(fault, "x") + &thing("base", "") + &thing("removed", &removed)
+    };
+    let project = after_failed_apply("delete", initial, |it| blocks(it, "y") + &thing("base", ""));
+    assert_target_applies_alone(&project);
+    let error = project.fails(&[
+        "apply",
+        "--yes",
+        "-target=rehearsal_thing.base",
+        "-replace=rehearsal_thing.base",
+    ]);
+    assert!(error.contains("omits rehearsal_thing.removed"), "{error}");
+
+    project.ok(&["apply", "--yes", "-target=rehearsal_thing.deposed"]);
+    assert_eq!(project.cloud.take_changes(), ["delete deposed"]);
+    project.ok(&["apply", "--yes", "-target=rehearsal_thing.replaced"]);
+    assert_eq!(
+        project.cloud.take_changes(),
+        ["delete replaced", "create replaced"]
+    );
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.removed: delete"]);
+    project.destroy();
+    assert_eq!(project.cloud.names(), [""; 0]);
+}
+
 /// Starts a command, and returns once the command reports that it waits for a running action.
 fn spawn_waiting(project: &Project, args: &[&str]) -> Child {
     let mut command = project.anneal().command(args);

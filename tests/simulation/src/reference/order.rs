@@ -36,7 +36,7 @@ impl<'a> ReferenceModel<'a> {
         let row = self.instances[&instance];
         self.is_left_alone(instance)
             && self.is_idle_and_present(instance)
-            && (row.delete_begun || !row.is_current() || !self.is_desired(row.resource))
+            && (row.delete_begun || row.role != Role::Current || !self.is_desired(row.resource))
     }
 
     /// Returns whether the instance must be replaced because its create failed.

@@ -63,7 +63,15 @@ impl Approve {
 
     async fn review(&self, ctx: &CliContext, session: &Session) -> Outcome {
         let (client, stack) = (&session.client, ctx.stack(&self.target.stack));
-        let actions = self.select(&stack, client.list_held(&stack).await.map_err(failure)?)?;
+        let mut actions = client.list_held(&stack).await.map_err(failure)?;
+        let is_protected = |it: &mut v1::HeldAction| it.reason.iter().any(held::is_protected);
+        for action in actions.extract_if(.., is_protected) {
+            let (name, reason) = (action.resource, action.reason.unwrap_or_default().text);
+            output::note(&text::one_line(&format!(
+                "note: {name} cannot be approved: {reason}"
+            )));
+        }
+        let actions = self.select(&stack, actions)?;
         if self.preview || actions.is_empty() {
             return self.print_only(ctx, client, &stack, actions).await;
         }

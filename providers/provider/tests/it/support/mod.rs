@@ -1,11 +1,11 @@
 //! Shared helpers for provider tests: an isolated host, call contexts and request builders.
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use anneal_provider::{
     Aim, Applied, ApplyRequest, BootTime, CallContext, Failure, Found, LogsRequest, ObjectState,
-    Observed, Prior, Provider, ReadRequest, Seals, Values,
+    Observed, Prior, Progress, Provider, ReadRequest, Seals, Values,
 };
 use serde_json::Value;
 use tokio::sync::watch;
@@ -77,6 +77,30 @@ impl Host {
             progress: None,
         };
         Call { ctx, lease }
+    }
+}
+
+/// Collects the remarks of a provider call.
+#[derive(Default)]
+pub(crate) struct Remarks(Mutex<Vec<String>>);
+
+impl Remarks {
+    pub(crate) fn of(call: &mut Call) -> Arc<Self> {
+        let remarks = Arc::new(Self::default());
+        call.ctx.progress = Some(remarks.clone());
+        remarks
+    }
+
+    pub(crate) fn text(&self) -> String {
+        self.0.lock().unwrap().join("; ")
+    }
+}
+
+impl Progress for Remarks {
+    fn physical_id(&self, _physical_id: &str) {}
+
+    fn remark(&self, remark: &str) {
+        self.0.lock().unwrap().push(remark.to_owned());
     }
 }
 

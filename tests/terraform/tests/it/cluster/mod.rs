@@ -170,6 +170,27 @@ fn terraform_resource_is_created_updated_replaced_and_deleted() {
 }
 
 #[test]
+fn rename_frees_a_unique_name_that_a_dependent_still_uses() {
+    let fixture = ClusterFixture::new(1);
+    let lock = fixture.path("name");
+    let resources = |name: &str, value: u32| {
+        format!(
+            "  {name}:\n    type: rehearsal_thing\n    properties: {{ name: one, value: {value}, fault: unique, while_file: {lock:?} }}\n  user:\n    type: rehearsal_thing\n    properties: {{ name: two, refs: [{{ get_resource: {name} }}] }}\n"
+        )
+    };
+    fixture.up(&resources("old", 1));
+    fixture.up(&resources("new", 2));
+    assert_eq!(
+        (fixture.count(is_created), fixture.count(is_deleted)),
+        (3, 1)
+    );
+    assert_eq!(
+        fixture.attributes("user")["refs"][0],
+        fixture.attributes("new")["id"]
+    );
+}
+
+#[test]
 fn create_that_outlives_its_engine_is_not_repeated() {
     let mut fixture = ClusterFixture::new(1);
     let wait = fixture.path("wait");

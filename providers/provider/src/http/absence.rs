@@ -1,0 +1,136 @@
+//! Checks a 404 or 410 response before a deletion relies on it.
+//!
+//! During an outage, a proxy may answer 404 for every path. A deletion that trusts such a response
+//! removes the object from the state, although the object still exists.
+
+use super::exchange::ApiResponse;
+use super::spec::{HttpSpec, RequestSpec};
+use super::{HttpProvider, without_effect};
+use crate::call::CallContext;
+use crate::failure::{Failure, FailureClass};
+use crate::request::Applied;
+
+/// What the `find` request shows about an object for which another request returned 404 or 410.
+enum Absence {
+    /// The service is answering, and does not list the object.
+    Confirmed,
+    /// The resource has no `find` request that can tell a missing object from an outage.
+    Unverifiable,
+    /// The object may still exist, for this reason.
+    Doubted(String),
+}
+
+impl HttpProvider {
+    /// Decides the outcome of the request `delete`, whose `response` says that the object `id` does
+    /// not exist.
+    pub(super) async fn after_delete_not_found(
+        &self,
+        ctx: &CallContext,
+        (spec, delete): (&HttpSpec, &RequestSpec),
+        id: &str,
+        response: &ApiResponse,
+    ) -> Result<Applied, Failure> {
+        let status = response.status;
+        // A template that lists the status in `delete.expected` opts out of the checks.
+        let absence = if delete.expects(status) {
+            Ok(Absence::Unverifiable)
+        } else {
+            self.check_absence(ctx, spec, id).await
+        };
+        let unconfirmed = |reason: &str| {
+            format!(
+                "delete request returned {status}, but the object {id} may still exist: {reason}\n\
+                 If the object is gone, run `anneal resource resolve --absent`"
+            )
+        };
+        match absence {
+            Ok(Absence::Confirmed) => Ok(Applied::Gone),
+            Ok(Absence::Unverifiable) => {
+                ctx.remark(&format!(
+                    "the service answered {status} to the delete request for {id}, so the object \
+                     is assumed to be gone; if the service had an outage, delete the object by hand"
+                ));
+                // The engine records remarks for `Deleted`, but not for `Gone`.
+                Ok(Applied::Deleted)
+            }
+            Ok(Absence::Doubted(reason)) => Err(Failure::nothing_done(
+                FailureClass::Transient,
+                unconfirmed(&reason),
+            )),
+            Err(failure) => Err(Failure::nothing_done(
+                failure.class,
+                unconfirmed(&failure.message),
+            )
+            .after(failure.retry_after)),
+        }
+    }
+
+    /// Returns whether `find` casts doubt on a read that did not find the object `id`.
+    pub(super) async fn may_still_exist(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        id: &str,
+    ) -> Result<bool, Failure> {
+        let absence = self.check_listing(ctx, spec, id).await?;
+        Ok(matches!(absence, Absence::Doubted(_)))
+    }
+
+    /// Looks for the object `id` with both `find` and `read`. `read` comes last, because its 404
+    /// means more once `find` has shown that the service is answering.
+    async fn check_absence(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        id: &str,
+    ) -> Result<Absence, Failure> {
+        let absence = self.check_listing(ctx, spec, id).await?;
+        let (Some(read), Absence::Confirmed | Absence::Unverifiable) = (&spec.read, &absence)
+        else {
+            return Ok(absence);
+        };
+        let response = self.send(ctx, spec, read, Some(id)).await?;
+        if response.is_not_found() {
+            return Ok(absence);
+        }
+        if read.expects(response.status) {
+            return Ok(Absence::Doubted("`read` still finds the object".to_owned()));
+        }
+        let failure = response.failure("read");
+        // Some services refuse to read a missing object with another status, such as 403.
+        if failure.class == FailureClass::Permanent {
+            Ok(absence)
+        } else {
+            Err(failure)
+        }
+    }
+
+    async fn check_listing(
+        &self,
+        ctx: &CallContext,
+        spec: &HttpSpec,
+        id: &str,
+    ) -> Result<Absence, Failure> {
+        let finder = spec.finder();
+        let Some(finder) = finder.filter(|finder| finder.lists && !finder.action.needs_id()) else {
+            return Ok(Absence::Unverifiable);
+        };
+        let ctx = spec.with_create_key(ctx);
+        Ok(match self.try_search(&ctx, spec, &finder).await {
+            Ok(Some(found)) if found.iter().any(|candidate| candidate.id == id) => {
+                Absence::Doubted("`find` still lists the object".to_owned())
+            }
+            Ok(Some(_)) => Absence::Confirmed,
+            Ok(None) if finder.accepts_not_found() => Absence::Unverifiable,
+            Ok(None) => Absence::Doubted(FIND_NOT_FOUND.to_owned()),
+            Err(failure) if failure.class == FailureClass::Permanent => {
+                Absence::Doubted(failure.message)
+            }
+            Err(failure) => return Err(without_effect(failure)),
+        })
+    }
+}
+
+/// Explains why status 404 or 410 in response to `find` does not count as an empty list.
+pub(super) const FIND_NOT_FOUND: &str = "find request returned 404 or 410, which may be an outage \
+     (if the service reports an empty result that way, add the status to `find.expected`)";
