@@ -24,6 +24,7 @@ mod record;
 mod remote_state;
 mod resources;
 mod run;
+mod shared_objects;
 mod state_file;
 mod state_import;
 mod stored;

@@ -38,7 +38,9 @@ use crate::problems::{Failure, to_problems};
 use crate::record::{self, Record};
 use crate::remote_state::SourceStacks;
 use crate::stored::{self, Stored};
-use crate::{actions, document, load, lost_creates, namespace, resources, state_import};
+use crate::{
+    actions, document, load, lost_creates, namespace, resources, shared_objects, state_import,
+};
 
 const NO_REFRESH_NOTE: &str = "this plan relies on the last recorded drift check instead of reading \
                                every object.\nTo read them all, pass -refresh=true.";
@@ -143,6 +145,9 @@ impl Run<'_> {
         diagnostics.extend(found.into_iter().chain(sources.take_warnings()));
         let plan = plan.filter(|_| !has_errors(diagnostics));
         let mut plan = plan.ok_or_else(Diagnostics::new)?;
+        if !self.configuration.destroy {
+            diagnostics.extend(shared_objects::spare(&mut plan));
+        }
         record.run.files = host.digests();
         let mut changes = self.compile_if_possible(&session, &mut plan, &record, diagnostics)?;
         let late = (changes.as_mut())

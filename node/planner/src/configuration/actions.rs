@@ -46,14 +46,13 @@ pub(super) fn planned_actions(
     let mut actions = PlannedActions::default();
     let mut forgotten = HashSet::new();
     let mut created_first = HashSet::new();
-    let mut redefined = HashSet::new();
     for planned in &plan.instances {
         let Some(id) = planned.instance.map(InstanceId) else {
             continue;
         };
         let name = planned.name.as_str();
-        let (is_redefined, creates_first) =
-            compare(replica, StackId(stack.id), name, set.get(name).copied());
+        let new = set.get(name).copied();
+        let creates_first = creates_first(replica, StackId(stack.id), name, new);
         created_first.extend(creates_first.then_some(id));
         match planned.action {
             _ if planned.drift == Some(RecordedDrift::Vanished) => actions.vanished.push(id),
@@ -71,7 +70,8 @@ pub(super) fn planned_actions(
                 actions.update.push(id);
             }
             InstanceAction::Replace { .. } => actions.replace.push(id),
-            InstanceAction::Update if is_redefined => drop(redefined.insert(id)),
+            // A definition other than the applied one causes an update by itself.
+            InstanceAction::Update if new.is_some_and(|new| !is_applied(replica, id, new)) => {}
             InstanceAction::Update => actions.update.push(id),
             // The object has drifted but needs no change. Schedule an update anyway: it leaves the
             // object untouched, and stores the refreshed attributes for the dependents to read.
@@ -88,11 +88,6 @@ pub(super) fn planned_actions(
         set.contains_key(name) || (stack.declared.contains(name) && !removed.contains(name))
     };
     actions.restore = restored(replica, stack, plan, is_declared);
-    // A new definition normally triggers an update by itself. The exception is a restored instance
-    // (its resource was removed, then declared again), whose new definition may equal the last
-    // applied definition. If the plan updates such an instance, request the update explicitly.
-    let restored_updates = actions.restore.iter().filter(|id| redefined.contains(id));
-    actions.update.extend(restored_updates);
     actions.skip = skipped(replica, stack, plan);
     (actions.skip).extend(plan.postponed.iter().copied().map(InstanceId));
     if !plan.blocks.by_name.is_empty() {
@@ -206,22 +201,18 @@ fn check_size(actions: &PlannedActions, is_staged: bool) -> Result<(), SubmitErr
     Err(SubmitError::Argument(message))
 }
 
-/// Compares the stored definition of `name` with `new`. Returns two flags: whether the body
-/// changes, and whether a replacement is created before the old object is deleted.
-fn compare(
-    replica: &Replica,
-    stack: StackId,
-    name: &str,
-    new: Option<&Definition>,
-) -> (bool, bool) {
+/// Returns whether `definition` was the last one applied to the instance, perhaps under another name.
+fn is_applied(replica: &Replica, id: InstanceId, definition: &Definition) -> bool {
+    replica
+        .read(|state| (state.instance(id)).is_some_and(|it| it.row.definition == definition.digest))
+}
+
+/// Returns whether a replacement of `name` is created before the old object is deleted.
+fn creates_first(replica: &Replica, stack: StackId, name: &str, new: Option<&Definition>) -> bool {
     let old = replica.desired(stack, name);
-    let old_digest = old.as_ref().and_then(|old| old.definition);
     let old_policy = old.as_ref().and_then(|old| old.policy.as_deref());
     let policy = new.map(|new| &new.policy).or(old_policy);
-    (
-        new.is_some_and(|new| Some(new.digest) != old_digest),
-        policy.is_some_and(|it| it.replacement == ReplacementPolicy::CreateFirst),
-    )
+    policy.is_some_and(|it| it.replacement == ReplacementPolicy::CreateFirst)
 }
 
 /// Rejects a targeted plan that would continue a deletion outside its targets, or that would wait

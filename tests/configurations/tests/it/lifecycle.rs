@@ -43,13 +43,7 @@ fn drift_is_reported_and_then_repaired_by_apply() {
 #[test]
 fn moved_resources_get_their_planned_repairs_and_replacements() {
     let names = ["drifted", "forced", "tainted", "vanished"];
-    let project = applied(
-        &names[..]
-            .iter()
-            .filter(|name| **name != "tainted")
-            .map(|name| thing(name, "value = 1"))
-            .collect::<Vec<_>>(),
-    );
+    let project = applied(&["drifted", "forced", "vanished"].map(|name| thing(name, "value = 1")));
     let fault = crate::order::fault(&project, "create").replace("fail_before", "fail_after");
     project.write("tainted.tf", &thing("tainted", &fault));
     project.fails(&["apply", "--yes"]);
@@ -416,4 +410,17 @@ fn killing_the_cli_and_the_member_loses_and_duplicates_nothing() {
             .ok_or_else(|| stack.to_string())
     });
     assert_applies(&project, &[], &["create a", "create b"]);
+}
+
+#[test]
+fn removing_one_of_two_resources_with_the_same_object_keeps_the_object() {
+    let project = applied(&[thing("a", "")]);
+    let id = &project.cloud.object("a")["id"];
+    let twin = thing("a", "").replacen("\"a\"", "\"twin\"", 1);
+    let import = format!("import {{\n to = rehearsal_thing.twin\n id = {id}\n}}\n");
+    project.write("twin.tf", &(twin + &import));
+    project.apply();
+    project.write("main.tf", "");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: forget"]);
+    assert_applies(&project, &[], &[]);
 }

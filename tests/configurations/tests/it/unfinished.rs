@@ -92,35 +92,40 @@ fn target_leaves_a_half_finished_replacement_and_its_dependents_to_the_next_plan
 }
 
 #[test]
-fn target_leaves_failed_deletions_to_the_next_plan() {
-    let blocks = |fault: &str, place: &str| {
-        let body = format!("place = \"{place}\"\n{fault}\n");
-        let first = format!("{body}lifecycle {{ create_before_destroy = true }}");
-        thing("deposed", &first) + &thing("replaced", &body)
-    };
+fn target_leaves_the_old_object_of_a_replacement_to_the_next_plan() {
+    let lifecycle = "lifecycle { create_before_destroy = true }";
+    for (settings, rest) in [
+        (lifecycle, &["delete a"][..]),
+        ("", &["delete a", "create a"]),
+    ] {
+        let blocks = |fault: &str, place: &str| {
+            thing("a", &format!("place = \"{place}\"\n{fault}\n{settings}"))
+        };
+        let project = after_failed_apply("delete", |it| blocks(it, "x"), |it| blocks(it, "y"));
+        assert_target_applies_alone(&project);
+        assert_eq!(
+            project.anneal().run(&["plan", "--detailed-exitcode"]).code,
+            2
+        );
+        assert_applies(&project, &[], rest);
+    }
+}
+
+#[test]
+fn target_leaves_a_failed_deletion_to_the_next_plan_or_to_destroy() {
     let initial = |fault: &str| {
-        let removed = format!("refs = [rehearsal_thing.base.id]\n{fault}");
-        blocks(fault, "x") + &thing("base", "") + &thing("removed", &removed)
+        thing("base", "") + &thing("a", &format!("refs = [rehearsal_thing.base.id]\n{fault}"))
     };
-    let project = after_failed_apply("delete", initial, |it| blocks(it, "y") + &thing("base", ""));
+    let project = after_failed_apply("delete", initial, |_| thing("base", ""));
     assert_target_applies_alone(&project);
-    let error = project.fails(&[
-        "apply",
-        "--yes",
+    let base = [
         "-target=rehearsal_thing.base",
         "-replace=rehearsal_thing.base",
-    ]);
-    assert!(error.contains("omits rehearsal_thing.removed"), "{error}");
-
-    project.ok(&["apply", "--yes", "-target=rehearsal_thing.deposed"]);
-    assert_eq!(project.cloud.take_changes(), ["delete deposed"]);
-    project.ok(&["apply", "--yes", "-target=rehearsal_thing.replaced"]);
-    assert_eq!(
-        project.cloud.take_changes(),
-        ["delete replaced", "create replaced"]
-    );
-    assert_eq!(project.actions(&[]), ["rehearsal_thing.removed: delete"]);
-    project.destroy();
+    ];
+    let error = project.fails(&[&["apply", "--yes"], &base[..]].concat());
+    assert!(error.contains("omits rehearsal_thing.a"), "{error}");
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: delete"]);
+    project.ok(&["stack", "delete", ROOT, "--wait"]);
     assert_eq!(project.cloud.names(), [""; 0]);
 }
 
