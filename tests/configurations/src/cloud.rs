@@ -95,7 +95,11 @@ impl Cloud {
 impl World {
     fn create(&mut self, mut object: Value) -> Value {
         self.created += 1;
-        object["id"] = format!("o{:04}", self.created).into();
+        // Like a file, an object with such a name overwrites its namesake.
+        object["id"] = match name(&object) {
+            name if name.starts_with("file-") => name.into(),
+            _ => format!("o{:04}", self.created).into(),
+        };
         self.objects.insert(id(&object), object.clone());
         object
     }

@@ -414,13 +414,11 @@ fn killing_the_cli_and_the_member_loses_and_duplicates_nothing() {
 
 #[test]
 fn removing_one_of_two_resources_with_the_same_object_keeps_the_object() {
-    let project = applied(&[thing("a", "")]);
-    let id = &project.cloud.object("a")["id"];
-    let twin = thing("a", "").replacen("\"a\"", "\"twin\"", 1);
-    let import = format!("import {{\n to = rehearsal_thing.twin\n id = {id}\n}}\n");
-    project.write("twin.tf", &(twin + &import));
-    project.apply();
-    project.write("main.tf", "");
-    assert_eq!(project.actions(&[]), ["rehearsal_thing.a: forget"]);
+    let old = thing("file-a", "");
+    let project = applied(std::slice::from_ref(&old));
+    project.write("main.tf", &old.replacen("file-a", "new", 1));
+    project.ok(&["apply", "--yes", "-target=rehearsal_thing.new"]);
+    project.cloud.take_changes();
+    assert_eq!(project.actions(&[]), ["rehearsal_thing.file-a: forget"]);
     assert_applies(&project, &[], &[]);
 }
