@@ -50,7 +50,6 @@ impl HttpProvider {
                     "the service answered {status} to the delete request for {id}, so the object \
                      is assumed to be gone; if the service had an outage, delete the object by hand"
                 ));
-                // The engine records remarks for `Deleted`, but not for `Gone`.
                 Ok(Applied::Deleted)
             }
             Ok(Absence::Doubted(reason)) => Err(Failure::nothing_done(
