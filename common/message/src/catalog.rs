@@ -400,6 +400,14 @@ messages! {
             "the object is protected and will not be deleted; to keep using it, restore its \
              declaration; to delete it, first turn off the protection"
         );
+        /// The create of a Terraform resource failed and left an object.
+        TaintedUntilPlan = "tainted_until_plan" => (
+            "the object is tainted, so the next apply replaces it; to keep the object, run `anneal \
+             resource mark --healthy`"
+        );
+        /// A partial plan left the resource out, so the resource may still need an action.
+        LeftToLaterPlan = "left_to_later_plan"
+            => ("not covered by the last plan; any pending action waits for the next plan");
         /// No engine accepts work, although no member is drained.
         EnginesStopped { stack: Text } = "engines_stopped" => (
             "no engine is running: start a member or, with local state, run \

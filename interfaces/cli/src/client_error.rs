@@ -219,8 +219,8 @@ fn hint_for(error: &Error) -> String {
             "remove the protection first with `anneal apply --stack NAME --protect=false`".into()
         }
         (Error::Refused(_), "resource_protected") => {
-            "remove `protect: true` from the resource first, in a separate update; if the stack is \
-             protected, run `anneal apply --stack NAME --protect=false`"
+            "remove `protect: true` or `prevent_destroy` from the resource first, in a separate \
+             update; if the stack is protected, run `anneal apply --stack NAME --protect=false`"
                 .into()
         }
         (Error::Refused(_), "level_held_back") => {

@@ -12,7 +12,7 @@ use anneal_hcl_plan::{Plan, ResourceChange};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::json;
 use anneal_planner::configuration::{
-    ConfigurationRequest, InstanceAction, PlannedInstance, Purpose,
+    ConfigurationRequest, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
 };
 use anneal_planner::plan::{self, Base, RecordedChange, Reviewed, Stale};
 use anneal_planner::submit::SubmitError;
@@ -156,6 +156,7 @@ impl Record {
             let mut change = RecordedChange {
                 action: action.to_owned(),
                 instance: instance.instance,
+                is_missing: Some(instance.drift == Some(RecordedDrift::Vanished)),
                 ..RecordedChange::default()
             };
             let address = InstanceAddress::from_resource_name(&instance.name);

@@ -3,8 +3,9 @@
 use crate::StateMachine;
 use crate::id::{InstanceId, ResourceId, StackId};
 use crate::level::Feature;
+use crate::message::Message;
 use crate::outcome::HoldReason;
-use crate::permit::{allows, is_stateful, live_grant};
+use crate::permit::{Permit, allows, is_stateful, live_grant};
 use crate::row::{ActionSet, GrantSource};
 use crate::rules::hold::hold_reason;
 
@@ -38,6 +39,22 @@ impl StateMachine {
         } else {
             consent.drifted_at > consent.converged_at
         }
+    }
+
+    /// Returns why the instance of a Terraform configuration waits for the next plan, if it does.
+    pub fn awaits_plan(&self, id: InstanceId) -> Option<Message> {
+        let row = &self.state.instances.get(&id)?.row;
+        let resource = self.state.resource(row.resource);
+        let is_kept = row.tainted
+            && row.is_present()
+            && resource.definition().is_some()
+            && self.state.stack(resource.row.stack).row.is_configuration()
+            && self.state.has(Feature::Permits)
+            && Permit::to_delete(&self.state, id).is_none();
+        let left_alone = || (self.state.is_left_alone(id)).then_some(Message::LeftToLaterPlan);
+        is_kept
+            .then_some(Message::TaintedUntilPlan)
+            .or_else(left_alone)
     }
 
     /// Returns why an action on the instance needs approval, or `None` if no action is held.

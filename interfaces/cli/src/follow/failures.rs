@@ -29,6 +29,8 @@ pub(super) struct FailureReport {
     undeleted: Option<String>,
     /// Number of resources with an action that needs approval.
     held: usize,
+    /// Number of resources that a retry cannot help, because the user must decide about an object.
+    undecided: usize,
     /// Whether any resource has a real failure, as opposed to only waiting for an operator's
     /// approval.
     has_failures: bool,
@@ -79,6 +81,12 @@ impl FailureReport {
         self.held > 0 && !self.has_failures
     }
 
+    /// Returns `false` if every listed resource needs a decision instead of a retry.
+    pub(super) fn can_retry(&self) -> bool {
+        let listed: usize = self.causes.iter().map(|cause| cause.resources.len()).sum();
+        listed == 0 || listed > self.undecided
+    }
+
     pub(super) fn next_retry_ms(&self) -> Option<u64> {
         self.next_retry_ms
     }
@@ -89,6 +97,8 @@ impl FailureReport {
         let is_held = !resource.held_action.is_empty();
         let is_undeleted = classify::cannot_be_deleted(&resource);
         let is_protected = resource.reason_details.iter().any(held::is_protected);
+        let is_tainted = (resource.reason_details.iter()).any(|it| it.code == "tainted_until_plan");
+        self.undecided += usize::from(is_held || is_tainted || resource.phase == "on_hold");
         self.held += usize::from(is_held && !is_protected);
         self.has_failures |= is_undeleted || is_protected || resource.phase == "failed";
         if is_undeleted {
@@ -248,7 +258,7 @@ mod tests {
         let mut failures = FailureReport::default();
         failures.add_resource(protected);
         let text = failures.text(&StackName::new("web"));
-        assert!(!failures.only_needs_approval());
+        assert!(!failures.only_needs_approval() && !failures.can_retry());
         assert!(
             text.contains("protected") && !text.contains("approve"),
             "{text}"

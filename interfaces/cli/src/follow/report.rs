@@ -63,7 +63,9 @@ async fn has_pending_work(session: &Session, stack: &StackName, goal: Goal) -> b
 pub(super) fn continuation_hint(stack: &StackName, goal: Goal) -> String {
     let name = &stack.name;
     match goal {
-        Goal::Deleted => format!("to delete the remaining resources, run: anneal down {name}"),
+        Goal::Deleted => {
+            format!("to delete the remaining resources, run: anneal stack delete {name} --wait")
+        }
         Goal::Quiet => format!("to end the pause, run: anneal stack resume {name} --wait"),
         Goal::Converged { .. } => {
             format!("to apply the change, run: anneal stack resume {name} --wait")
@@ -413,10 +415,13 @@ async fn report_failed(
     }
     message.push_str(&failures.text(change.stack));
     if !failures.only_needs_approval() {
-        let retry = retry_hint(failures.next_retry_ms(), session.continues_in_background());
+        if failures.can_retry() {
+            let retry = retry_hint(failures.next_retry_ms(), session.continues_in_background());
+            message.push_str(&format!("\n  {retry}"));
+        }
         let name = &change.stack.name;
         message.push_str(&format!(
-            "\n  {retry}\n  for details, run `anneal stack events {name}`"
+            "\n  for details, run `anneal stack events {name}`"
         ));
     }
     Err(Failure::StackFailed(message))
@@ -447,7 +452,7 @@ mod tests {
     fn hint_never_undoes_the_requested_change() {
         let stack = StackName::new("web");
         let hint = |goal| continuation_hint(&stack, goal);
-        assert!(hint(Goal::Deleted).ends_with("anneal down web"));
+        assert!(hint(Goal::Deleted).ends_with("anneal stack delete web --wait"));
         assert!(hint(Goal::Quiet).contains("end the pause"));
         for goal in [Goal::Deleted, Goal::Quiet, Goal::Converged { revision: 1 }] {
             assert!(!hint(goal).contains("anneal up"));

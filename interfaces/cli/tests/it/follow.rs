@@ -318,7 +318,10 @@ fn hints_never_undo_the_requested_operation() {
     let live = fs::read_to_string(dir.join("live"));
     assert_eq!(live.expect("the path exists"), "ben");
 
-    assert_hint(&["stack", "delete", "shop"], "anneal down shop");
+    assert_hint(
+        &["stack", "delete", "shop"],
+        "anneal stack delete shop --wait",
+    );
     let down = anneal_in(dir, &["down", "shop"]);
     assert_eq!(down.code, 0, "{}{}", down.stdout, down.stderr);
     assert!(down.stdout.contains("deleted: gate"), "{}", down.stdout);

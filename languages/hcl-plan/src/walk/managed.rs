@@ -79,6 +79,12 @@ impl<'a> Walk<'a> {
         let after = task.resource_type.mark(&value, &effective_config(task));
         let action = match &task.prior {
             None => Action::Create,
+            Some(prior) if prior.tainted && block.lifecycle.prevent_destroy => {
+                return Err(prevented_destroy("replaces").with_detail(
+                    "The object is tainted. To keep it, run `anneal resource mark --healthy`. To \
+                     replace it, remove `prevent_destroy` from the `lifecycle` block.",
+                ));
+            }
             Some(_) if reason.is_some() && block.lifecycle.prevent_destroy => {
                 return Err(prevented_destroy("replaces"));
             }

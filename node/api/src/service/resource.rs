@@ -63,6 +63,8 @@ pub(crate) struct ResourceSnapshot {
     /// Explains why repairing the resource's drift needs an operator's approval. Shown after the
     /// description of the drift.
     held_repair: Option<Message>,
+    /// Explains why the resource waits for the next plan.
+    awaits_plan: Option<Message>,
 }
 
 /// The level of detail of a resource message.
@@ -213,6 +215,7 @@ pub(crate) fn snapshot_resource(
             .filter(|current| current.row.marked_healthy || has_drift_event(current.row.drift))
             .map(|current| current.row.last_change),
         deposed: deposed.iter().map(|it| it.id).collect(),
+        awaits_plan: current.and_then(|current| state.awaits_plan(current.id)),
         blocking_instance: replaced.map(|(instance, _)| instance),
         held_repair: held_repair(state, &view),
     })
@@ -470,12 +473,12 @@ impl ResourceSnapshot {
         Ok(())
     }
 
-    /// Adds two kinds of outstanding work to the resource's status reason, because its phase shows
-    /// neither: a drift repair that awaits approval, and a replaced instance that awaits deletion.
+    /// Adds the outstanding work that the resource's phase does not show to its status reason: a
+    /// held drift repair, work that is left to the next plan, and the deletion of a replaced instance.
     fn add_remaining_work(&mut self) {
         let shown = &mut self.resource;
         let details = &mut shown.reason_details;
-        details.extend(self.held_repair.iter().map(coded));
+        details.extend(self.held_repair.iter().chain(&self.awaits_plan).map(coded));
         let blocking = self.blocking_instance.map(|id| id.0);
         if let Some(deposed) = shown
             .deposed

@@ -2,9 +2,9 @@
 //!
 //! An apply plans again, and compares the [`Record`] of the new plan with the reviewed plan. The
 //! client of a Terraform configuration returns the whole record. Earlier changes keep running
-//! between the preview and the apply, so a resource that had pending work may then get a different
-//! action, as long as no additional object is destroyed. The client of a template returns only the
-//! plan id, so its record leaves pending work out and must match exactly.
+//! between the preview and the apply, so a resource that had pending work may then need only a part
+//! of its reviewed action. The client of a template returns only the plan id, so its record leaves
+//! pending work out and must match exactly.
 
 use std::collections::BTreeMap;
 
@@ -70,6 +70,9 @@ pub struct RecordedChange {
     /// Digest of the changed attributes, excluding those listed in `unknown`.
     #[prost(bytes = "vec", tag = "4")]
     pub digest: Vec<u8>,
+    /// Whether the plan found the object missing. `None` in the records of earlier releases.
+    #[prost(bool, optional, tag = "5")]
+    pub is_missing: Option<bool>,
 }
 
 /// What the client returns of the plan that the user reviewed.
@@ -178,6 +181,7 @@ impl Record {
         changed.map_or(Ok(()), |name| Err(Stale::ActionChanged(name.clone())))
     }
 
+    /// Returns whether this reviewed plan covers `now`, the action that resource `name` needs now.
     fn allows(&self, name: &String, now: Option<&RecordedChange>) -> bool {
         let reviewed = self.changes.get(name);
         let is_same_action = now.zip(reviewed).is_some_and(|(now, reviewed)| {
@@ -186,8 +190,13 @@ impl Record {
         if now.is_some_and(RecordedChange::is_destructive) && !is_same_action {
             return false;
         }
+        // "Not found" may be false, and would turn a deletion into a leak or add a second object.
+        let was_present = reviewed.is_none_or(|it| it.is_missing == Some(false));
+        if was_present && now.is_some_and(|it| it.is_missing == Some(true)) {
+            return false;
+        }
         if self.unfinished.binary_search(name).is_ok() {
-            return true;
+            return now.is_none_or(|now| reviewed.is_some_and(|it| it.includes(now)));
         }
         let Some(reviewed) = reviewed else {
             return false;
@@ -205,7 +214,63 @@ impl Record {
 }
 
 impl RecordedChange {
+    /// Returns whether `rest` can be what remains of this action after earlier work has finished.
+    fn includes(&self, rest: &Self) -> bool {
+        self.action == rest.action
+            || matches!(
+                (&*self.action, &*rest.action),
+                ("replace", "create" | "update") | ("create" | "import", "update")
+            )
+    }
+
     fn is_destructive(&self) -> bool {
         matches!(&*self.action, "replace" | "delete" | "forget")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Returns the record of a plan for an unfinished resource. `action` ends in `?` if the object
+    /// is missing.
+    fn record(action: &str) -> Record {
+        let mut record = Record::new(Base::New { predecessor: None });
+        let change = RecordedChange {
+            action: action.trim_end_matches('?').to_owned(),
+            instance: Some(1),
+            is_missing: Some(action.ends_with('?')),
+            ..RecordedChange::default()
+        };
+        record
+            .changes
+            .extend((!action.is_empty()).then(|| ("db".to_owned(), change)));
+        record.unfinished.push("db".to_owned());
+        record
+    }
+
+    #[test]
+    fn unfinished_resource_may_need_less_than_was_reviewed_but_never_more() {
+        let holds = |reviewed, now| {
+            record(now)
+                .check(Reviewed::Record(&record(reviewed)))
+                .is_ok()
+        };
+        for (reviewed, now) in [
+            ("create", ""),
+            ("replace", "create"),
+            ("create?", "create?"),
+        ] {
+            assert!(holds(reviewed, now), "{reviewed} to {now}");
+        }
+        for (reviewed, now) in [
+            ("", "update"),
+            ("update", "create"),
+            ("update", "replace"),
+            ("create", "create?"),
+            ("delete", "delete?"),
+        ] {
+            assert!(!holds(reviewed, now), "{reviewed} to {now}");
+        }
     }
 }

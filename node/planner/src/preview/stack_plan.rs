@@ -252,7 +252,12 @@ impl StackPlan {
             ..action.clone()
         };
         let is_terraform = is_hosted(type_name);
-        let varies = is_terraform || change.volatile_inputs.is_some() || change.action == "replace";
+        // The plan's approvals cover a recreation that repairs drift, but not one that an edit needs.
+        let recreates = change.drifted && change.action == "create" && !change.repairs_drift;
+        let varies = recreates
+            || is_terraform
+            || change.volatile_inputs.is_some()
+            || change.action == "replace";
         // Leave read-only resources out of the plan id, because a result such as the current time
         // differs on every read. A result affects the id only through the changes that use it.
         let acts = change.action != "unchanged" && !change.is_read_only;
