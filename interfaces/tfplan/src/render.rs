@@ -63,6 +63,8 @@ pub fn write_plan(out: &mut impl Write, plan: &Plan, options: Options) -> io::Re
             printer.flush(out)?;
         }
         printer.heading(&summary(&changes, plan));
+    } else if !plan.deposed.is_empty() {
+        printer.heading("Only the old objects of earlier replacements remain.");
     } else if plan.has_changes() {
         printer.heading("No resources will change.");
     } else if !plan.deferred.is_empty() {

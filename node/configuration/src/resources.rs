@@ -69,10 +69,16 @@ fn describe(resource: &mut v1::PreviewResource, change: &ResourceChange, budget:
     let cause = change.reason.and_then(anneal_tfplan::render::cause);
     resource.because = cause.unwrap_or_default().to_owned();
     let is_secret = change.before.marks().sensitive || change.after.marks().sensitive;
+    // `terraform_data` copies `input` to `output`, but without the sensitive marks.
+    let has_secret_input = &*change.address.resource.type_name == "terraform_data"
+        && [&change.before, &change.after]
+            .iter()
+            .any(|it| it.get("input").is_some_and(is_sensitive));
     for (name, after) in change.after.entries() {
         let Some(before) = change.before.get(name) else {
             continue;
         };
+        let is_secret = is_secret || (has_secret_input && &**name == "output");
         if before.unmark_deep().0 == after.unmark_deep().0 {
             continue;
         }
@@ -91,7 +97,6 @@ fn describe(resource: &mut v1::PreviewResource, change: &ResourceChange, budget:
 }
 
 fn property_change(before: &Value, after: &Value, is_secret: bool) -> v1::PropertyChange {
-    let is_sensitive = |value: &Value| value.deep_marks().sensitive;
     let (old, new) = if is_secret {
         (hide(before), hide(after))
     } else {
@@ -114,6 +119,10 @@ fn property_change(before: &Value, after: &Value, is_secret: bool) -> v1::Proper
     }
 }
 
+fn is_sensitive(value: &Value) -> bool {
+    value.deep_marks().sensitive
+}
+
 fn hide(value: &Value) -> Value {
     if value.is_null() || value.is_unknown() {
         return value.clone();
@@ -127,7 +136,7 @@ fn hide(value: &Value) -> Value {
 /// The elements of a list can move, so a list with a sensitive element is masked as a whole.
 fn masked(value: &Value, other: Option<&Value>) -> Value {
     let both = || [Some(value), other].into_iter().flatten();
-    if !both().any(|it| it.deep_marks().sensitive) {
+    if !both().any(is_sensitive) {
         return value.clone();
     }
     let is_open = |it: &Value| !it.marks().sensitive && (it.is_null() || it.as_entries().is_some());

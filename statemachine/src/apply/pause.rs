@@ -5,7 +5,9 @@ use crate::command::ExistingObject;
 use crate::context::ApplyContext;
 use crate::id::{EngineRef, InstanceId, ResourceId, StackId};
 use crate::outcome::Outcome;
+use crate::permit::live_grant;
 use crate::row::Deadline;
+use crate::row::{ActionSet, GrantSource};
 
 impl ApplyContext<'_> {
     /// Pauses or resumes the cluster. While paused, stack timeouts are suspended and running
@@ -77,8 +79,8 @@ impl ApplyContext<'_> {
     /// Prevents duplicate objects after a cluster is recovered.
     ///
     /// The old cluster may have created objects after the recovered state was saved. Each resource
-    /// without an object is therefore marked for import: before creating an object, the provider
-    /// searches for an existing object to adopt.
+    /// without an object, or with a planned replacement, is therefore marked for import: before
+    /// creating an object, the provider searches for an existing object to adopt.
     fn adopt_leftover_objects(&mut self) {
         let may_have_leftover = |id: ResourceId| {
             let resource = self.state.resource(id);
@@ -91,7 +93,13 @@ impl ApplyContext<'_> {
             // matching object would belong to another owner, and plugin objects have no ownership
             // tag that would reveal this.
             let create_failed = resource.traits().outlives_engine && resource.retry_state.is_some();
-            resource.definition().is_some() && can_adopt && has_no_object && !create_failed
+            let awaits_successor = live_grant(self.state, id).is_some_and(|grant| {
+                grant.source() == GrantSource::Plan && grant.allows(ActionSet::REPLACE)
+            });
+            resource.definition().is_some()
+                && can_adopt
+                && (has_no_object || awaits_successor)
+                && !create_failed
         };
         let all = self.state.resources.iter().map(|(id, _)| id);
         let candidates: Vec<ResourceId> = all.filter(|id| may_have_leftover(*id)).collect();

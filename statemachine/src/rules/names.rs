@@ -4,11 +4,8 @@ use crate::command::ErrorClass;
 use crate::context::ApplyContext;
 use crate::event::EventKind;
 use crate::id::{InstanceId, ResourceId, RetrySubject};
-use crate::level::Feature;
 use crate::message::Message;
-use crate::permit::Permit;
 use crate::row::Role;
-use crate::rules::cascade::is_never_deleted;
 use crate::rules::failure::FailedAttempt;
 
 impl ApplyContext<'_> {
@@ -20,7 +17,7 @@ impl ApplyContext<'_> {
         holder: Option<InstanceId>,
         message: Message,
     ) {
-        let Some(holder) = holder.or_else(|| self.deadlocked_predecessor(id)) else {
+        let Some(holder) = holder else {
             self.count_failure(
                 RetrySubject::Resource(id),
                 FailedAttempt::new(ErrorClass::Conflict, message),
@@ -44,27 +41,6 @@ impl ApplyContext<'_> {
                 self.count_failure(RetrySubject::Resource(id), attempt);
             }
         }
-    }
-
-    /// Finds the likely holder of a name that resource `id` needs, if the provider did not identify
-    /// the holder: a removed object of the same type whose deletion waits for a dependent of `id`.
-    /// This is what a rename without `moved` leaves behind.
-    fn deadlocked_predecessor(&self, id: ResourceId) -> Option<InstanceId> {
-        let state = &*self.state;
-        let type_name = |digest| &state.catalogue.definition(digest).type_name;
-        let definition =
-            (state.resource(id).definition()).filter(|_| state.has(Feature::Permits))?;
-        let dependents = state
-            .dependents_of(id)
-            .flat_map(|it| state.instances_of(it));
-        let mut used = dependents.flat_map(|it| state.instance(it).row.requires.iter().copied());
-        used.find(|old| {
-            let row = &state.instance(*old).row;
-            state.resource(row.resource).definition().is_none()
-                && type_name(row.definition) == type_name(definition)
-                && !is_never_deleted(state, *old)
-                && Permit::to_delete(state, *old).is_some()
-        })
     }
 
     /// Clears a name conflict once the instance that held the name no longer exists.

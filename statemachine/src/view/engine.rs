@@ -253,6 +253,7 @@ fn is_superseded(state: &State, id: InstanceId) -> bool {
                 || resource.definition() != Some(flight.definition)
                 || dependency_instances(state, row.resource) != flight.requires_after
         }
+        Action::Delete if state.is_left_alone(id) && !state.wanted_unless_cascaded(id) => true,
         Action::Delete => {
             row.is_delete_revocable()
                 && !state.instance(id).cascade_delete

@@ -5,6 +5,9 @@ use crate::StateMachine;
 use crate::command::IdScope;
 use crate::digest::Digest;
 use crate::id::InstanceId;
+use crate::permit::Permit;
+use crate::rules::cascade::is_never_deleted;
+use std::collections::BTreeSet;
 
 impl StateMachine {
     /// Returns the instances of `type_name` that have `physical_id`, in any location or account.
@@ -22,6 +25,28 @@ impl StateMachine {
     /// deployments of a server. `target` is the `value_digest` of that object's physical id.
     pub fn instances_targeting(&self, target: Digest) -> impl Iterator<Item = InstanceId> {
         self.state.targets.instances(target)
+    }
+
+    /// Returns the removed objects of the same type as `instance` whose deletion waits for that
+    /// instance's dependents. A rename without `moved` leaves such an object behind.
+    pub fn removed_predecessors(&self, instance: InstanceId) -> BTreeSet<InstanceId> {
+        let state = &self.state;
+        let Some(new) = state.instances.get(&instance).map(|it| &it.row) else {
+            return BTreeSet::new();
+        };
+        let type_name = |digest| &state.catalogue.definition(digest).type_name;
+        let dependents = state
+            .dependents_of(new.resource)
+            .flat_map(|it| state.instances_of(it));
+        let used = dependents.flat_map(|it| state.instance(it).row.requires.iter().copied());
+        let removed = used.filter(|old| {
+            let row = &state.instance(*old).row;
+            state.resource(row.resource).definition().is_none()
+                && type_name(row.definition) == type_name(new.definition)
+                && !is_never_deleted(state, *old)
+                && Permit::to_delete(state, *old).is_some()
+        });
+        removed.collect()
     }
 
     /// Returns the namespace of an instance's stack.

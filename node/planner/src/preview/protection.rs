@@ -5,9 +5,8 @@ use std::collections::HashSet;
 use anneal_statemachine::{
     StateMachine,
     command::{DeletionPolicy, Difference},
-    id::Text,
+    id::{InstanceId, Text},
     outcome::Rejection,
-    row::DesiredRow,
 };
 use anneal_store::replica::Replica;
 
@@ -24,6 +23,8 @@ pub(crate) fn affects_protected_stack(replica: &Replica, prepared: &PreparedChan
             || replica.read(|state| state.protected(current.id)) > 0
             || difference.options.iter().any(|options| options.protect)
             || definitions.any(|definition| definition.policy.protect)
+            // A removed resource can still be protected, in which case its deletion is held.
+            || replica.read(|state| state.held_after(current.id, InstanceId(0)).next().is_some())
     };
     !(difference.set.is_empty() && difference.remove.is_empty())
         && prepared.base.as_ref().is_some_and(has_protection)
@@ -107,13 +108,21 @@ impl Planner<'_> {
         (self.base.as_ref()).is_some_and(|it| it.options.protect) || self.had_own_protection(name)
     }
 
+    /// Returns whether the resource sets `protect` or, if it was removed, last did so.
     pub(super) fn had_own_protection(&self, name: &Text) -> bool {
-        self.stack().is_some_and(|stack| {
-            self.replica().read(|state| {
-                let declared = state.declared(stack, self.stored_name(name));
-                declared.is_some_and(DesiredRow::is_protected)
-            })
-        })
+        let name = self.stored_name(name);
+        let is_protected = |state: &StateMachine| {
+            let stack = self.stack()?;
+            if let Some(declared) = state
+                .declared(stack, name)
+                .filter(|it| it.definition.is_some())
+            {
+                return Some(declared.is_protected());
+            }
+            let resource = state.resource(state.resource_named(stack, name)?)?;
+            Some(resource.policy?.protect && resource.current?.row.may_exist())
+        };
+        self.replica().read(is_protected).unwrap_or_default()
     }
 
     fn stays_protected(&self, name: &Text) -> bool {
@@ -138,15 +147,15 @@ impl Planner<'_> {
     /// A replacement that was already pending never rejects a submission. Otherwise no submission
     /// could lift the protection.
     fn rejection(&self, name: &Text, change: &PlannedChange) -> Option<SubmitError> {
-        if change.action == "delete" && self.had_own_protection(name) {
-            return Some(Rejection::ResourceProtected { name: name.clone() }.into());
-        }
-        if change.was_removed_earlier && self.policy(name).protect {
+        if change.was_removed_earlier && self.had_own_protection(name) {
             return Some(SubmitError::Argument(format!(
                 "{name} is no longer declared, but its object is protected: declare the resource \
                  again, or rename it with `moved`; to delete the object, apply the declaration \
                  without `protect` first"
             )));
+        }
+        if change.action == "delete" && self.had_own_protection(name) {
+            return Some(Rejection::ResourceProtected { name: name.clone() }.into());
         }
         let is_replaced = change.action == "replace"
             || (change.may_be_replaced

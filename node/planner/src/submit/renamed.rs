@@ -41,18 +41,7 @@ pub(crate) fn detect_renames(
     }
     let types = new_types(stored, current, difference);
     let mut moves = explicit_moves(stored, current, moved, difference, &types)?;
-    // An earlier revision may have removed the old resource without deleting its object yet.
-    for (old, new) in moved {
-        let (old, new) = (Text::from(old.as_str()), Text::from(new.as_str()));
-        let is_free = |name| !types.contains_key(name) && !difference.remove.contains(name);
-        let is_movable = types.get(&new).is_some_and(|type_name| {
-            stored.undeleted_type(current.id, &old).as_ref() == Some(type_name)
-        });
-        if is_movable && !moves.contains_key(&new) && is_free(&old) {
-            difference.remove.push(old.clone());
-            moves.insert(new, old);
-        }
-    }
+    late_moves(stored, current, moved, &types, &mut moves, difference)?;
     let moved_names: HashSet<Text> = moves.values().cloned().collect();
     let mut by_identity: HashMap<ObjectIdentity, Vec<Text>> = HashMap::new();
     for name in difference
@@ -192,6 +181,51 @@ fn explicit_moves(
         )));
     }
     Ok(moves)
+}
+
+/// Adds the `moved` entries whose old resource an earlier revision has removed without deleting its
+/// object yet.
+fn late_moves(
+    stored: &dyn StackReader,
+    current: &CurrentStack,
+    moved: &Moved,
+    types: &HashMap<Text, Text>,
+    moves: &mut HashMap<Text, Text>,
+    difference: &mut Difference,
+) -> Result<(), SubmitError> {
+    for (old, new) in moved {
+        let (old, new) = (Text::from(old.as_str()), Text::from(new.as_str()));
+        let old_type = stored.undeleted_type(current.id, &old);
+        let Some(old_type) = old_type.filter(|_| !types.contains_key(&old)) else {
+            continue;
+        };
+        let is_declared = || {
+            let stored = stored
+                .desired(current.id, &new)
+                .and_then(|it| it.definition);
+            stored.is_some() && !difference.remove.contains(&new)
+        };
+        let reason = match types.get(&new) {
+            None if !is_declared() => continue,
+            None => {
+                "an earlier revision has declared it as a new resource; run `anneal stack \
+                     rollback` first, or remove the entry to delete the old object"
+            }
+            Some(new_type) if *new_type != old_type => "the types differ",
+            Some(_) if moves.contains_key(&new) => "another object moves there",
+            Some(_) => {
+                if !difference.remove.contains(&old) {
+                    difference.remove.push(old.clone());
+                }
+                moves.insert(new, old);
+                continue;
+            }
+        };
+        return Err(SubmitError::Argument(format!(
+            "moved.{old}: cannot move the object to {new}: {reason}"
+        )));
+    }
+    Ok(())
 }
 
 /// A type name and the serialized properties that identify an object of that type.

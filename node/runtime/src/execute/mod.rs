@@ -18,6 +18,7 @@ mod late_create;
 mod ledger;
 pub(crate) mod local_clusters;
 mod missing;
+mod name_holder;
 mod nested;
 mod outcome;
 mod preflight;

@@ -197,6 +197,13 @@ async fn protected_object_that_a_rollback_leaves_behind_can_be_moved_but_not_del
     let (_, message) = rejection(fixture.submit(&plan).await);
     assert!(message.contains("its object is protected"), "{message}");
 
+    let replacing = fixture
+        .server
+        .client
+        .submit(&submission(&disk("b", false)))
+        .await;
+    assert_eq!(rejection(replacing).0, "resource_protected");
+
     let mut template = document(&json!({"volume": disk("a", true)["disk"]}));
     template["moved"] = json!({"disk": "volume"});
     let plan = fixture.try_plan(up(STACK, &template.to_string()), PlanOptions::default());

@@ -145,3 +145,16 @@ async fn edited_http_resource_keeps_the_object_at_the_url_of_its_put() {
     assert_eq!(renames(&plan), ["a -> x"]);
     assert_eq!(plan.resources["x"].action, "update");
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn late_move_to_a_resource_that_is_already_declared_is_rejected() {
+    use super::{cloud::IMPOSSIBLE, object};
+    let resources = |name: &str, zone: &str| json!({name: object(json!({"zone": zone})), "user": object(json!({"image": id_of(name)}))});
+    let fixture = Fixture::with(&resources("old", "a")).await;
+    fixture.fail(&resources("new", IMPOSSIBLE)).await;
+    let mut template = document(&resources("new", "a"));
+    template["moved"] = json!({"old": "new"});
+    let change = up(STACK, &template.to_string());
+    let (_, message) = rejection(fixture.server.client.submit(&change).await);
+    assert!(message.contains("moved.old: cannot move"), "{message}");
+}

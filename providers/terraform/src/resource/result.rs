@@ -16,8 +16,7 @@ impl Resource<'_> {
     /// Interprets the response to a create.
     ///
     /// A template creates objects before it deletes any, so a name that is taken is reported as a
-    /// conflict. The engine then deletes a removed object that may hold the name. Repeating the
-    /// create is safe, because the service permits only one object with that name.
+    /// conflict. The engine repeats the create only after deleting a removed object with that name.
     pub(super) fn create_result(
         &self,
         key: &str,

@@ -324,7 +324,9 @@ fn json_plan_has_the_form_of_a_templates_plan_and_masks_secrets() {
         let body = format!("place = \"{place}\"\nsecret = \"secret-{place}\"");
         let input = format!("{{ host = rehearsal_thing.a.id, password = {password}, port = 80 }}");
         crate::lifecycle::thing("a", &body)
-            + &format!("resource \"terraform_data\" \"b\" {{\n triggers_replace = {input}\n}}\n")
+            + &format!(
+                "resource \"terraform_data\" \"b\" {{\n triggers_replace = {input}\n input = {password}\n}}\n"
+            )
     };
     let project = Project::new(&source("x", "\"plain-old\"")).with_provider();
     let plan = |project: &Project| {

@@ -129,6 +129,40 @@ fn target_leaves_a_failed_deletion_to_the_next_plan_or_to_destroy() {
     assert_eq!(project.cloud.names(), [""; 0]);
 }
 
+#[test]
+fn target_stops_a_deletion_that_is_queued_behind_a_running_one() {
+    let project = applied(&[]);
+    let hang = project.path("../hang");
+    let web = format!(
+        "refs = [rehearsal_thing.database.id]\nfault = \"hang@delete\"\nwhile_file = {hang:?}"
+    );
+    project.write("main.tf", &(thing("database", "") + &thing("web", &web)));
+    project.apply();
+    project.write("../hang", "");
+    project.write("main.tf", "");
+    let mut first = spawn_apply(&project);
+    let wait_for = |expected: &[&str]| {
+        eventually("the objects change", TEST_TIMEOUT, || {
+            let names = project.cloud.names();
+            (names == expected)
+                .then_some(())
+                .ok_or(format!("{names:?}"))
+        });
+    };
+    wait_for(&["database"]);
+    project.write("main.tf", &thing("target", ""));
+    let mut second =
+        project
+            .anneal()
+            .command(&["apply", "--yes", "-target=rehearsal_thing.target"]);
+    let mut second = second.stdout(Stdio::null()).spawn().unwrap();
+    wait_for(&["database", "target"]);
+    release(&project);
+    assert!(second.wait().unwrap().success());
+    first.wait().unwrap();
+    assert_eq!(project.cloud.names(), ["database", "target"]);
+}
+
 /// Starts a command, and returns once the command reports that it waits for a running action.
 fn spawn_waiting(project: &Project, args: &[&str]) -> Child {
     let mut command = project.anneal().command(args);

@@ -95,7 +95,6 @@ impl Api {
             version: 0,
         };
         if header.configuration.is_some() {
-            plan.resources.clear();
             plan.ephemeral_variables = message.ephemeral_variables;
         }
         let content = v1::StoredReviewContent {

@@ -179,6 +179,13 @@ fn rename_frees_a_unique_name_that_a_dependent_still_uses() {
         )
     };
     fixture.up(&resources("old", 1));
+    // Another name is in the way, so the old object must stay, and the create is not repeated.
+    fixture.declare(&resources("other", 2).replace("name: one", "name: foreign"));
+    let refused = fixture.anneal().run(&["up", "stack.yaml"]);
+    assert!(refused.err.contains("EntityAlreadyExists"), "{refused:?}");
+    assert!(refused.err.contains("no retry is scheduled"), "{refused:?}");
+    assert_eq!(fixture.count(is_deleted), 0);
+
     fixture.up(&resources("new", 2));
     assert_eq!(
         (fixture.count(is_created), fixture.count(is_deleted)),
