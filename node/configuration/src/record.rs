@@ -1,7 +1,7 @@
 //! Records what a plan was computed from, so that the apply can reproduce and verify the plan.
 //!
 //! A preview returns the encoded `Record`, whose digest is the plan id. The client sends the record
-//! back with the apply request. [`anneal_planner::plan`] decides whether the plan is stale.
+//! back with the apply request. [`anneal_plan`] decides whether the plan is stale.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{SystemTime, UNIX_EPOCH};
@@ -11,10 +11,10 @@ use anneal_hcl_config::{InputValues, Loaded};
 use anneal_hcl_plan::{Plan, ResourceChange};
 use anneal_hcl_syntax::Diagnostic;
 use anneal_hcl_value::json;
+use anneal_plan::{Base, RecordedChange, Reviewed, Stale};
 use anneal_planner::configuration::{
     ConfigurationRequest, InstanceAction, PlannedInstance, Purpose, RecordedDrift,
 };
-use anneal_planner::plan::{self, Base, RecordedChange, Reviewed, Stale};
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
 use prost::Message;
@@ -24,11 +24,11 @@ use crate::stored::Stored;
 /// The planner's record of a plan, together with the values that only a configuration needs.
 #[derive(Clone, Default)]
 pub(crate) struct Record {
-    pub(crate) plan: plan::Record,
+    pub(crate) plan: anneal_plan::Record,
     pub(crate) run: RunRecord,
 }
 
-/// What evaluating the configuration read and generated. Shares its tags with [`plan::Record`].
+/// What evaluating the configuration read and generated. Shares its tags with [`anneal_plan::Record`].
 #[derive(Clone, PartialEq, Message)]
 pub(crate) struct RunRecord {
     /// The time of the preview, in seconds since the Unix epoch.
@@ -69,14 +69,14 @@ impl Record {
         let Purpose::Apply { record } = request.purpose else {
             return Ok(None);
         };
-        let plan = plan::Record::returned(record, request.header.plan_id())?;
+        let plan = anneal_plan::Record::returned(record, request.header.plan_id())?;
         let run = RunRecord::decode(record).map_err(|_| Stale::Corrupt)?;
         Ok(Some(Self { plan, run }))
     }
 
     pub(crate) fn repeated(request: &ConfigurationRequest<'_>) -> Option<Self> {
         Some(Self {
-            plan: plan::Record::decode(request.repeats?).ok()?,
+            plan: anneal_plan::Record::decode(request.repeats?).ok()?,
             run: RunRecord::decode(request.repeats?).ok()?,
         })
     }
@@ -107,7 +107,7 @@ impl Record {
             is_directory_lost,
             ..RunRecord::default()
         };
-        let plan = plan::Record::new(base(request));
+        let plan = anneal_plan::Record::new(base(request));
         Self { plan, run }
     }
 

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use anneal_hcl_plan::{Action, Plan, ResourceChange};
 use anneal_hcl_value::{Step, Value, json};
+use anneal_plan::{MASK, MAX_VALUES_BYTES};
 use anneal_planner::configuration::{InstanceAction, PlannedInstance};
-use anneal_planner::plan::{MASK, MAX_VALUES_BYTES};
 use anneal_proto::v1;
 
 /// Returns an entry for each of `instances`, and for each resource that has a deposed object.

@@ -19,10 +19,10 @@ use anneal_hcl_host::files::{LocalHost, Phase};
 use anneal_hcl_host::providers::{PluginOptions, PluginPool, Plugins, read_lock_file};
 use anneal_hcl_plan::{AppliedConfigs, Context, Options, Plan, Providers, State};
 use anneal_hcl_syntax::{Diagnostic, Diagnostics, has_errors};
+use anneal_plan::id_of;
 use anneal_planner::configuration::{
     Attempt, ConfigurationPlan, ConfigurationRequest, Purpose, StoredStack,
 };
-use anneal_planner::plan::id_of;
 use anneal_planner::submit::SubmitError;
 use anneal_proto::v1;
 use anneal_terraform::FileAccess;

@@ -2,12 +2,10 @@
 //! proposes the difference.
 //!
 //! [`submit`] computes the difference, [`preview`] predicts its effects, and [`submitter`] runs
-//! both on the leader. [`plan`] holds the result, for templates and Terraform configurations alike.
-//! This crate does not depend on engines, leases or gRPC services, and never
+//! both on the leader. This crate does not depend on engines, leases or gRPC services, and never
 //! modifies an external object.
 
 pub mod configuration;
-pub mod plan;
 pub mod preview;
 pub mod submit;
 pub mod submitter;

@@ -10,7 +10,7 @@ use crate::id::{InstanceId, ResourceId, RetrySubject, Text};
 use crate::level::Feature;
 use crate::message::Message;
 use crate::permit::{Permit, live_grant, needs_grant};
-use crate::row::{Grant, GrantSource, ObservedState, Predecessor};
+use crate::row::{ActionSet, Grant, GrantSource, ObservedState, Predecessor};
 use crate::state::State;
 
 impl ApplyContext<'_> {
@@ -92,6 +92,9 @@ impl ApplyContext<'_> {
                 ..previous
             }),
         );
+        if Permit::to_create(self.state, id).is_none() {
+            self.grant(id, ActionSet::CREATE);
+        }
         self.clear_retry_state(RetrySubject::Resource(id));
         self.emit_resource(id, EventKind::Restored, Message::RestoreStarted);
         true
@@ -201,11 +204,13 @@ fn pending_fallback(state: &State, id: ResourceId) -> Option<Predecessor> {
     // Switch to the previous definition even if the stack is stopped, because resuming the stack
     // does not re-evaluate this resource. Switching is harmless: a stopped stack starts no action.
     let is_pending = retry_state.failed && previous.fallback_after.is_none() && has_no_object;
-    // A plan does not show the old definition, so its permit to create does not cover a fallback.
-    let is_permitted = || {
-        let source = live_grant(state, id).map(Grant::source);
-        !needs_grant(state, id)
-            || (source != Some(GrantSource::Plan) && Permit::to_create(state, id).is_some())
+    // Like a rollback, a submission may recreate what it deleted. A plan does not show the old
+    // definition, so its permit to create does not cover a fallback.
+    let is_permitted = || match live_grant(state, id).map(Grant::source) {
+        _ if !needs_grant(state, id) => true,
+        Some(GrantSource::Submission) => true,
+        Some(GrantSource::Plan) => false,
+        _ => Permit::to_create(state, id).is_some(),
     };
     (is_pending && is_permitted()).then(|| previous.clone())
 }

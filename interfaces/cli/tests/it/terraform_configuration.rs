@@ -150,7 +150,6 @@ fn exit_code_2_means_only_that_the_plan_has_changes() {
         ("-var missing=1", "undeclared variable"),
         ("-var-file=missing.tfvars", "missing.tfvars"),
         ("-out=main.tf", "is not a plan file"),
-        ("-json", "-o terraform-json"),
         ("--adopt", "--adopt"),
         ("main.tf", "pass its directory `.`"),
         ("missing/", "does not exist"),

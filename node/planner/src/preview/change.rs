@@ -4,6 +4,7 @@
 use std::{cell::Cell, collections::BTreeSet};
 
 use anneal_definition::PartlyEvaluated;
+use anneal_plan::MASK;
 use anneal_proto::v1;
 use anneal_provider::{TypeSchema, Values};
 use anneal_resource::{
@@ -11,8 +12,6 @@ use anneal_resource::{
     secrets::{Secrets, contains_secret},
 };
 use serde_json::Value as Json;
-
-use crate::plan::MASK;
 
 /// Locations of the secrets in a resource's properties, as JSON pointers.
 ///

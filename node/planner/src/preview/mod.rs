@@ -35,6 +35,7 @@ mod uncertain;
 use std::collections::{HashMap, HashSet};
 
 use anneal_definition::{Lookup, nested::RESOLVER_SUFFIX};
+use anneal_plan::{Record, Reviewed};
 use anneal_proto::v1;
 use anneal_statemachine::{
     StateMachine,
@@ -58,7 +59,6 @@ use self::{
     planner::Planner,
     stack_plan::{PlanOptions, Refresh, StackPlan},
 };
-use crate::plan::{Record, Reviewed};
 use crate::submit::{
     Compiler, ConstraintChecks, PreparedChange, ReceivedSubmission, SubmitError, UnknownValues,
     plan::base,

@@ -12,6 +12,7 @@ use std::{
 };
 
 use anneal_definition::{Evaluator, ParameterValues};
+use anneal_plan::MAX_VALUES_BYTES;
 use anneal_provider::{ObjectState, Provider, Registry, is_hosted};
 use anneal_resource::tokens::TokenCache;
 use anneal_statemachine::{
@@ -30,7 +31,6 @@ use super::{
     rehearsal::DryRunImports,
     resource::evaluate,
 };
-use crate::plan::MAX_VALUES_BYTES;
 use crate::submit::{
     Compiler, CurrentStack, PreparedChange, StackReader as _, SubmitError, read_parameters,
     values::{SecretScope, StackValues},

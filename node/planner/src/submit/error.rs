@@ -5,11 +5,10 @@
 use std::{borrow::Cow, fmt};
 
 use anneal_definition as template;
+use anneal_plan::Stale;
 use anneal_proto::v1;
 use anneal_statemachine::outcome::Rejection;
 use anneal_store::replica::{COMMAND_BYTES, LeaderHint, ProposeError, ReadError};
-
-use crate::plan::Stale;
 
 /// The problems that prevent a template from compiling.
 #[derive(Debug, Clone, PartialEq, thiserror::Error)]

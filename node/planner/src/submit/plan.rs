@@ -1,6 +1,7 @@
 //! Computes plan ids. A plan id is a deterministic digest of the base revision, the difference, and
 //! the providers' planned effects.
 
+use anneal_plan::Base;
 use anneal_proto::v1;
 use anneal_statemachine::{
     command::{Approval, Change, ChangeStack, Command, CommandKind, Difference, Stamp},
@@ -11,7 +12,6 @@ use anneal_store::{codec, replica::Replica};
 use prost::Message as _;
 
 use super::prepare::PreparedChange;
-use crate::plan::Base;
 
 /// Domain separator for the hash.
 const DOMAIN: &str = "anneal plan 1";

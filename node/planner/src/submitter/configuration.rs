@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use anneal_plan::Plan;
 use anneal_proto::v1::{self, plan_document::Kind};
 use anneal_statemachine::{
     command::{Change, Consent, Difference, Directive, PlanItem},
@@ -17,7 +18,6 @@ use crate::{
         ConfigurationSources, IncrementalPlans, InstanceAction, ModuleCache, PlannedInstance,
         PreparedConfiguration, Purpose,
     },
-    plan::Plan,
     submit::{ReceivedSubmission, SubmitError},
 };
 

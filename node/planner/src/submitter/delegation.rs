@@ -6,6 +6,7 @@
 
 use std::sync::Arc;
 
+use anneal_plan::document_parts;
 use anneal_policy::Policy;
 use anneal_proto::v1::{self, plan_document::Kind, preview_item::Item};
 use anneal_statemachine::{
@@ -16,7 +17,6 @@ use anneal_store::codec::{decode_command, encode_command};
 use bytes::{Buf as _, Bytes};
 
 use super::{ChangeContext, SubmitOutcome, Submitter, configuration::ConfigurationChange};
-use crate::plan::document_parts;
 use crate::{
     configuration::PlanningHost,
     submit::{ReceivedSubmission, StackReader as _, SubmitError, stored_head},

@@ -3,12 +3,12 @@
 
 use std::sync::Arc;
 
+use anneal_plan::Plan;
 use anneal_proto::v1;
 use anneal_statemachine::id::StackId;
 
 use super::Submitter;
 use crate::{
-    plan::Plan,
     preview::{Draft, LeftoverResults, LeftoverSearch, PlanSources},
     submit::{ReceivedSubmission, SubmitError},
 };

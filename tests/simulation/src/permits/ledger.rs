@@ -217,6 +217,14 @@ impl Ledger {
             self.record_upgrade(index, entry);
         }
         self.record_findings(index, entry);
+        for id in entry.after.resources_of(self.stack) {
+            let name = &entry.after.resources[&id].name;
+            let is_new =
+                entry.before.resources.contains_key(&id) && entry.before.fallback(id).is_none();
+            if is_new && entry.after.fallback(id).is_some() && self.submitted.contains(name) {
+                self.permit(name, CREATE, index);
+            }
+        }
         let mut reached = self.submitted.clone();
         add_dependents(&mut reached, self.stack, entry.after);
         self.submit(&reached - &self.submitted, entry.after, index);

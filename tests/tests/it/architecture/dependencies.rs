@@ -15,6 +15,7 @@ const RULES: &[Rule] = &[
     ("anneal-seal", &[]),
     ("anneal-collections", &[]),
     ("anneal-memory", &[]),
+    ("anneal-plan", &["anneal-proto"]),
     ("anneal-message", &[]),
     (
         "anneal-statemachine",
@@ -106,6 +107,7 @@ const RULES: &[Rule] = &[
             "anneal-hcl-plan",
             "anneal-hcl-syntax",
             "anneal-hcl-value",
+            "anneal-plan",
             "anneal-planner",
             "anneal-policy",
             "anneal-proto",
@@ -200,6 +202,7 @@ const RULES: &[Rule] = &[
         &[
             "anneal-definition",
             "anneal-memory",
+            "anneal-plan",
             "anneal-policy",
             "anneal-proto",
             "anneal-provider",

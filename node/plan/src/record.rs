@@ -134,7 +134,7 @@ impl Record {
 
     /// Returns the id of a plan whose client does not keep the record. Unless the stack has a
     /// predecessor, this is the digest of the inputs, as in the saved plans of earlier releases.
-    pub(crate) fn id(&self) -> String {
+    pub fn id(&self) -> String {
         if self.predecessor > Some(0) {
             return id_of(&self.encode_to_vec());
         }

@@ -1,7 +1,7 @@
 //! The result of planning, for templates and Terraform configurations alike.
 //!
 //! A [`Plan`] is what a client sees, and a [`Record`] is what an apply is checked against. This
-//! module knows neither language, and performs no I/O.
+//! crate knows neither language, and performs no I/O.
 
 mod record;
 
@@ -31,7 +31,7 @@ pub struct Plan {
 
 impl Plan {
     /// Converts the plan to the items of a preview stream.
-    pub(crate) fn into_items(self) -> Vec<v1::PreviewItem> {
+    pub fn into_items(self) -> Vec<v1::PreviewItem> {
         let documents = self.documents.iter();
         std::iter::once(Item::Summary(self.summary))
             .chain(self.resources.into_iter().map(Item::Resource))
@@ -41,7 +41,8 @@ impl Plan {
     }
 }
 
-pub(crate) fn document_parts(kind: Kind, document: &[u8]) -> impl Iterator<Item = Item> {
+/// Splits `document` into the items of a preview stream.
+pub fn document_parts(kind: Kind, document: &[u8]) -> impl Iterator<Item = Item> {
     document.chunks(DOCUMENT_PART_BYTES).map(move |data| {
         Item::Document(v1::PlanDocument {
             kind: kind.into(),
