@@ -348,6 +348,8 @@ class Flows(unittest.TestCase):
             cloud.find_by_result()
         flow.wait(TIMEOUT_SECONDS)
         assert objects() == ["thing"]
+        # Otherwise a drift check could repeat the step after the next test has emptied the world.
+        flow.undo(TIMEOUT_SECONDS)
 
     def test_context_exposes_deadline(self) -> None:
         start_time = time.time()
