@@ -75,7 +75,7 @@ pub struct RecordedChange {
     pub is_missing: Option<bool>,
 }
 
-/// What the client returns of the plan that the user reviewed.
+/// The part of the reviewed plan that the client returns.
 #[derive(Clone, Copy)]
 pub enum Reviewed<'a> {
     Id(&'a str),
