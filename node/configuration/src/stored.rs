@@ -144,8 +144,9 @@ pub(crate) fn applied_provider(instance: &StoredInstance) -> Option<ProviderInst
     // A failed create has no applied properties, so use the definition that it attempted.
     let settings = match &instance.properties {
         Some(properties) => properties.get(TERRAFORM_PROPERTY)?.clone(),
+        // A body escapes the leading `$` of a key by doubling it.
         None => anneal_definition::body::properties(&instance.body)?
-            .get(TERRAFORM_PROPERTY)?
+            .get(format!("${TERRAFORM_PROPERTY}"))?
             .clone(),
     };
     let address = settings.get("provider")?.as_str()?;

@@ -33,9 +33,9 @@ const MAX_QUEUED_CHECKS: usize = 64;
 /// Maximum number of read responses queued for the leader connection. Larger than the default
 /// number of concurrent reads.
 const MAX_QUEUED_RESPONSES: usize = 64;
-/// Maximum number of read requests queued on an engine. The leader keeps only a few in flight per
-/// engine.
-const MAX_QUEUED_REQUESTS: usize = 64;
+/// Maximum number of read requests queued on an engine. A request that does not fit is dropped, so
+/// this must exceed the leader's limit on outstanding reads, each of which can be its own request.
+const MAX_QUEUED_REQUESTS: usize = 4_096;
 
 /// Settings for background drift detection.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]

@@ -26,8 +26,8 @@ fn each_rule_rejects_a_faulty_journal() {
 
 /// Seed 9 uses a template with local state, and has a rollback and an update of a missing object.
 /// Seed 14 uses `.tf` files on three members, and has background drift repair, an approval and a
-/// failover. Release `9944062c` fails both seeds. After changing the auditor's random choices, pick
-/// seeds that cover the same steps.
+/// failover. Release `9944062c` fails both seeds. Seed 6 fails to delete a removed, tainted object.
+/// After changing the auditor's random choices, pick seeds that cover the same steps.
 ///
 /// Mutation tests set `ANNEAL_SIM_SEEDS`, which selects that many histories of full length instead.
 #[test]
@@ -35,7 +35,7 @@ fn short_histories_break_no_rule() {
     let mut auditor = python();
     match std::env::var("ANNEAL_SIM_SEEDS") {
         Ok(count) => auditor.args([".", "--fail-fast", "--seeds", &format!("1-{count}")]),
-        Err(_) => auditor.args([".", "--seeds", "9,14", "--steps", "4"]),
+        Err(_) => auditor.args([".", "--seeds", "6,9,14", "--steps", "4"]),
     };
     auditor.arg("--anneal").arg(binary());
     auditor.arg("--provider").arg(provider());
